@@ -8,7 +8,6 @@
 // Ports at which the user has named an address stay open. A container's label counts from its start, before its service has the domain.
 // nat/gates.ts applies the result, and views/restricted-ports.ts explains it.
 
-import { IS_ROOTLESS } from "../../base/platform.ts";
 import { translates } from "../../nat/rules.ts";
 import type { Gate, HostPort, Publication } from "../../nat/types.ts";
 import { LAN } from "../../net/access.ts";
@@ -70,12 +69,10 @@ function limitsOf(service: ServiceRecord | undefined, domains: readonly Domain[]
     return [{ clients: [], reason: `${name} has a password` }];
   if (restrictedBy(domains, domain, "auth") || service?.auth) return [{ clients: [], reason: `${name} has a login` }];
   const from = restrictedBy(domains, domain, "from")?.from;
-  const limits = [
+  return [
     ...(from === undefined ? [] : [{ clients: from, reason: `${name} has from=` }]),
     ...(isPrivateName(domain.name) ? [{ clients: [LAN], reason: `${name} is a private name` }] : []),
   ];
-  if (!IS_ROOTLESS) return limits;
-  return limits.map(({ reason }) => ({ clients: [], reason: `${reason}, and a daemon without root can't tell clients apart` }));
 }
 
 const closed = (name: string): Limit => ({ clients: [], reason: `${name} is closed at the front door` });
