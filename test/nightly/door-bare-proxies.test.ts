@@ -79,9 +79,11 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 
-it("admits the host's and the LAN's own requests, by each version of HTTP", async () => {
-  for (const host of [door.daemon.host, door.outside])
-    for (const version of ["--http1.1", "--http2"]) expect(await own(host, version)).toEqual([200, 200]);
+it("admits the LAN's own requests and not the host's, by each version of HTTP", async () => {
+  for (const version of ["--http1.1", "--http2"]) {
+    expect(await own(door.outside, version)).toEqual([200, 200]);
+    expect(await own(door.daemon.host, version)).toEqual([403, 403]);
+  }
   expect(await door.status("http://lan.example.org/")).toBe(308);
 });
 
@@ -107,11 +109,11 @@ it("refuses strangers who come through a container, by each version of HTTP", as
 });
 
 it.each([
-  ["the host", () => door.daemon.host, DOOR],
-  ["a machine in a trusted subnet", () => door.outside, VISITOR],
-])("refuses strangers who come through %s", async (_, hostOf, address) => {
+  ["the host", () => door.daemon.host, DOOR, Object.keys(PORTS) as Way[]],
+  ["a machine in a trusted subnet", () => door.outside, VISITOR, [...BY_HTTP_1, "with header"] as Way[]],
+])("refuses strangers who come through %s", async (_, hostOf, address, ways) => {
   await startProxies(hostOf(), address);
-  for (const way of [...BY_HTTP_1, "with header"] as const) expect([way, await restricted(address, way)]).toEqual([way, [403, 403]]);
+  for (const way of ways) expect([way, await restricted(address, way)]).toEqual([way, [403, 403]]);
 });
 
 it("admits each client of a machine once door.trust no longer includes it", async () => {
