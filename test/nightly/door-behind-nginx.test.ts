@@ -57,7 +57,8 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 it("tells the app the visitor's address and scheme, whatever the visitor claims", async () => {
-  const claims = ["X-Forwarded-For", "X-Real-IP", "True-Client-IP", "CF-Connecting-IP", "X-Webauth-User", "Remote-User", "X_Remote_User"];
+  const users = ["X-Webauth-User", "X-Webauth-Email", "Remote-Groups", "X-Authentik-Username", "Tailscale-User-Login", "X_Remote_User"];
+  const claims = ["X-Forwarded-For", "X-Real-IP", "True-Client-IP", "X-Client-IP", "Weft-Untrusted-Headers", ...users];
   const { headers } = await seen(SHOP, ...AS_STRANGER, ...claims.flatMap((name) => ["-H", `${name}: ${VISITOR}`]));
   expect(headers).toMatchObject({ "x-forwarded-for": STRANGER, "x-forwarded-proto": "https", host: "shop.example.org" });
   expect(Object.values(headers)).not.toContain(VISITOR);

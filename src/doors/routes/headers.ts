@@ -36,6 +36,9 @@ const OF_OTHER_PROXIES = [
 
 const OTHER_SPELLINGS = [...OF_PROXIES, ...OF_OTHER_PROXIES].flatMap((name) => spellings(name.toLowerCase()).slice(1));
 
+/** A trusted proxy that sets none of these headers says so with this one, instead of removing each. */
+const UNTRUSTED = "Weft-Untrusted-Headers";
+
 const removing = (names: readonly string[]): Json => ({ handler: "headers", request: { delete: names } });
 
 /** Few requests have any of these headers, and Caddy looks for one faster than it removes one. */
@@ -47,8 +50,11 @@ const [PATTERNS, NAMES] = [OF_PROXIES.filter((name) => name.endsWith("*")), OF_P
 export const UNFORGED: readonly Route[] = [
   { handle: [removing(PATTERNS)] },
   {
-    match: [hasAnyOf([...NAMES, ...OF_OTHER_PROXIES])],
-    handle: [removing(NAMES), subroute([{ match: [WITHOUT_PROXY], handle: [removing(OF_OTHER_PROXIES)] }])],
+    match: [hasAnyOf([...NAMES, ...OF_OTHER_PROXIES, UNTRUSTED])],
+    handle: [
+      subroute([{ match: [WITHOUT_PROXY, hasAnyOf([UNTRUSTED])], handle: [removing(OF_OTHER_PROXIES)] }]),
+      removing([...NAMES, UNTRUSTED]),
+    ],
   },
   // Only Weft's build of Caddy sets this variable, if no name has _ or . (packaging/caddy).
   { match: [{ vars: { plain_names: ["", "false"] } }], handle: [removing(OTHER_SPELLINGS)] },

@@ -65,8 +65,9 @@ function redirectRoute(site: Site): Route {
 /**
  * A proxy in front that ends TLS and comes by HTTP would be redirected for ever. So no request that claims to come from one is redirected,
  * trusted or not. That is safe: a client only gives up its own HTTPS, and anyone who can change a plain request could as well answer it.
+ * Traefik sends "wss" for a WebSocket.
  */
-const PLAIN = { protocol: "http", not: [{ header: { "X-Forwarded-Proto": ["https"] } }] };
+const PLAIN = { protocol: "http", not: [{ header: { "X-Forwarded-Proto": ["https", "wss"] } }] };
 
 const TO_HTTPS: readonly Route[] = [
   { match: [{ vars: { ready: ["true"] } }], handle: [redirectTo("https://{http.request.host}{http.vars.port}{http.request.uri}")] },

@@ -128,6 +128,7 @@ export function testGuards(caddy: () => Promise<string>): void {
     const claim = `X-Forwarded-For: ${FROM.proxy}`;
     expect([await told(FROM.lan), await told(FROM.stranger), await told(FROM.stranger, claim)]).toEqual([undefined, undefined, undefined]);
     expect([await told(FROM.proxy), await told(FROM.proxy, `X-Forwarded-For: ${FROM.stranger}`)]).toEqual(["anna", "anna"]);
+    expect(await told(FROM.proxy, "Weft-Untrusted-Headers: remove")).toBeUndefined();
   });
 
   it("passes an app's own headers with similar names", async () => {
