@@ -47,6 +47,8 @@ export interface PortRestriction {
   readonly clients: readonly string[];
   /** "shop.example.com has a password" */
   readonly reason: string;
+  /** Set if the site is closed to all its visitors, which its owner has to mend. */
+  readonly isClosed?: true;
   /** Set while Weft doesn't know all of the container's labels. */
   readonly isPending?: true;
 }
@@ -75,7 +77,7 @@ function limitsOf(service: ServiceRecord | undefined, domains: readonly Domain[]
   ];
 }
 
-const closed = (name: string): Limit => ({ clients: [], reason: `${name} is closed at the front door` });
+const closed = (name: string): Limit => ({ clients: [], reason: `${name} is closed at the front door`, isClosed: true });
 
 /** Reports whether another service's site can be above the domain, so that it inherits restrictions (records/inheritance.ts). */
 const mayInherit = ({ state }: Records, { name, path }: Domain): boolean =>

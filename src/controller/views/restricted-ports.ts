@@ -1,7 +1,7 @@
 // Tells users which clients a published port admits because of a domain's restrictions (plan/port-restrictions.ts).
 
 import type { Said } from "../../base/phrase.ts";
-import { type Diagnostic, diagnostic, label, option, remedy } from "../../diagnostics/diagnostic.ts";
+import { command, type Diagnostic, diagnostic, label, option, remedy } from "../../diagnostics/diagnostic.ts";
 import { admits } from "../../nat/gates.ts";
 import { LAN } from "../../net/access.ts";
 import { formatRange } from "../../net/port-spec.ts";
@@ -70,7 +70,7 @@ const clientsText = (clients: readonly string[]): string =>
   clients.map((one) => (one === LAN ? "local clients (the setting door.private)" : one)).join(", ");
 
 /** "this host and 192.0.2.0/24, because shop.example.com has from=" */
-function admissionText(restrictions: readonly PortRestriction[]): string {
+export function admissionText(restrictions: readonly PortRestriction[]): string {
   const strictest = restrictions.find(({ clients }) => clients.length === 0);
   if (strictest !== undefined) return `this host, because ${strictest.reason}`;
   const lists = new Map(restrictions.toReversed().map(({ clients, reason }) => [clientsText(clients), reason]));
@@ -84,8 +84,11 @@ export function restrictionNotes(context: ViewContext, owner: PortOwner): Diagno
   const note = diagnostic(isSandbox(owner) ? "port-restricted" : "service-port-restricted", owner.name);
   const whose = isSandbox(owner) ? `sandbox ${owner.name}` : `service ${owner.name}`;
   return found.map(({ port, restrictions }) => {
-    const advice = remedy`to open it to everyone, publish it at an address, as with ${opening(context, owner, port)}`;
-    return note`port ${range(port.hostPort, port.count)} of ${whose} only admits ${admissionText(restrictions)}: ${advice}`;
+    const what = `port ${range(port.hostPort, port.count)} of ${whose} only admits ${admissionText(restrictions)}`;
+    if (restrictions.every(({ isClosed }) => isClosed))
+      return note`${what}: ${remedy`open that site as ${command("weft domain ls")} says`}`;
+    const advice = remedy`to open it to everyone who reaches this host, past the site's restriction, name an address, as with ${opening(context, owner, port)}. For only the LAN, name the host's address there. Containers on its network can call it by its name, at port ${range(port.port, port.count)}`;
+    return note`${what}. A proxy or tunnel on this host must lead to the domain, because this port would admit its visitors. Other clients should use the domain too: ${advice}`;
   });
 }
 
@@ -101,7 +104,7 @@ function restrictionSteps(
   return found.map(({ port, restrictions }) => ({
     sandbox: owner.name,
     direction: "ingress",
-    by: `port ${range(port.hostPort, port.count)} only admits ${admissionText(restrictions)}`,
+    by: `port ${range(port.hostPort, port.count)} only admits ${admissionText(restrictions)}; \`weft status\` says how to open it`,
     isAllowed: restrictions.every(({ clients }) => admits(admittedSubnets(context, owner, clients), address)),
   }));
 }

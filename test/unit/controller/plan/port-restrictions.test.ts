@@ -130,7 +130,9 @@ describe.each(["member", "service"])("the port of a %s", (owner) => {
     const server = owner === "member" ? "web-1" : "web";
     const refused = {
       isAllowed: false,
-      steps: [{ by: "port 9090 only admits this host and 192.168.1.0/24, because shop.example.com has from=" }],
+      steps: [
+        { by: "port 9090 only admits this host and 192.168.1.0/24, because shop.example.com has from=; `weft status` says how to open it" },
+      ],
     };
     expect(explained(CLIENTS.stranger, server, 3000)).toMatchObject(refused);
     expect(explained("monitor", "10.9.0.1", 9090)).toMatchObject(refused);
