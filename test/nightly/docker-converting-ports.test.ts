@@ -47,6 +47,24 @@ async function refused(...words: string[]): Promise<string[]> {
   return Array.from(message.matchAll(/^ {2}((?:ufw (?!would)|ip6?tables |nft |firewall-cmd ).*)$/gm), ([, line]) => line!);
 }
 
+describe("without a firewall", () => {
+  beforeAll(() => boot(async () => {}));
+  afterAll(() => world?.end());
+
+  it("says which port a domain in the file will restrict, and not one with an address", async () => {
+    const app = '{ image: server, init: true, ports: ["8081:80", "0.0.0.0:8082:80"]';
+    const file = (labels: string): string => `services: { app: ${app}, labels: { ${labels} } } }\n`;
+    await (await projectOn(host, "wiki", file("")))("docker compose up -d");
+    await projectOn(host, "wiki", file('weft.domain: "wiki.example.com,from=203.0.113.0/24"'));
+    const said = await host.weft("project", "convert", "wiki", "--yes");
+    expect(new Set(said.match(/port \d+\/tcp of .*?from=/g))).toEqual(
+      new Set(["port 8081/tcp of wiki-app-1 only admits this host and 203.0.113.0/24, because wiki.example.com has from="]),
+    );
+    expect(said).toContain("and works, with that difference");
+    expect([await answers(host, 8081), await answers(host, 8082)]).toEqual([false, true]);
+  });
+});
+
 describe("with ufw", () => {
   const enable = async (): Promise<void> => {
     await installUfw(host, "nft");

@@ -23,6 +23,13 @@ function ingressOf(service: ServiceConfig): string {
   return list === undefined || String(audit) === "true" ? "" : unescaped(list) || "none";
 }
 
+const domainOf = (service: ServiceConfig): string => unescaped(weftSettingsOf(service)["weft.domain"] ?? "");
+
+const noteOf = ({ firewall, ports, container, admitted }: ClosingPorts__Output): string =>
+  admitted === ""
+    ? `Port ${ports} of ${container} closes to the machines that your rule in ${firewall} excludes.`
+    : `On Weft, port ${ports} of ${container} only admits ${admitted}. To keep it open, name an address in its \`ports:\`, such as the host's on the LAN.`;
+
 /** Throws if one of the ports has no rule of its own that closes it on purpose. */
 export function refuseClosing(project: Pick<Project, "name">, closing: readonly ClosingPorts__Output[]): void {
   const unwanted = closing.filter(({ commands }) => commands.length > 0);
@@ -44,7 +51,7 @@ export function refuseClosing(project: Pick<Project, "name">, closing: readonly 
   );
 }
 
-/** Throws if other machines would lose a published port. Returns notes about the ports that a rule of their own closes on purpose. */
+/** Throws if other machines would lose a published port. Returns notes about the ports that are closed on purpose. */
 export async function requireOpenPorts(request: Request, config: Config, scope: Scope): Promise<string[]> {
   const serving = scope.containers.filter(
     (one) => willRun(request.facts, scope, one) && Object.keys(one.HostConfig.PortBindings ?? {}).length > 0,
@@ -54,11 +61,12 @@ export async function requireOpenPorts(request: Request, config: Config, scope: 
     networks: scope.networks.filter(({ isKept }) => !isKept).map((one) => plannedNetwork(config, one)),
     services: serving
       .map(serviceOf)
-      .map((name) => ({ name: `${request.project.name}/${name}`, ingress: ingressOf(config.services[name]!) })),
+      .map((name) => ({
+        name: `${request.project.name}/${name}`,
+        ingress: ingressOf(config.services[name]!),
+        domain: domainOf(config.services[name]!),
+      })),
   });
   refuseClosing(request.project, closing);
-  const notes = closing.map(
-    ({ firewall, ports, container }) => `Port ${ports} of ${container} closes to the machines that your rule in ${firewall} excludes.`,
-  );
-  return [...new Set(notes)];
+  return [...new Set(closing.map(noteOf))];
 }

@@ -83,7 +83,7 @@ export interface PlannedNetwork {
 /** See CheckPortsRequest in proto/weft/v1/project.proto. */
 export interface PortsQuestion {
   readonly networks: readonly PlannedNetwork[];
-  readonly services: readonly { readonly name: string; readonly ingress: string }[];
+  readonly services: readonly { readonly name: string; readonly ingress: string; readonly domain: string }[];
 }
 
 /** See ClosingPorts in proto/weft/v1/project.proto. */
@@ -92,6 +92,7 @@ export interface ClosingPorts {
   readonly ports: string;
   readonly firewall: string;
   readonly commands: string[];
+  readonly admitted?: string;
 }
 
 /** See KeepRulesRequest in proto/weft/v1/project.proto. */

@@ -2,18 +2,21 @@
 // an interface's name or on addresses, and which published ports it would close.
 
 import { forbidden } from "../../base/errors.ts";
+import { compareText } from "../../base/text.ts";
 import { INTERFACE_KEY } from "../../controller/changes/networks/idle-bridge.ts";
-import { labelRestrictions } from "../../controller/plan/port-restrictions.ts";
+import { labelRestrictions, type PortRestriction } from "../../controller/plan/port-restrictions.ts";
 import type { ClosingPorts, FirewallQuestion, FirewallRules, PortsQuestion } from "../../controller/state/engines.ts";
+import { admissionText } from "../../controller/views/restricted-ports.ts";
 import type { FirewallInspector } from "../../nat/inspector.ts";
 import { chainsWith, forAddress, forInterface } from "../../nat/users-rules.ts";
 import { formatPorts } from "../../net/port-spec.ts";
+import { DOMAIN_LABEL } from "../../projects/labels.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
 import { type DockerContext, networkOf } from "../host.ts";
 import { exposedPorts } from "../labels.ts";
-import type { NetworkAnswer } from "../mirror/answers.ts";
+import type { Inspected, NetworkAnswer } from "../mirror/answers.ts";
 import { originOfListed } from "../successions.ts";
-import { type NetworkState, plannedState, portMoves } from "./port-moves.ts";
+import { type NetworkState, plannedState, portMoves, restrictedBindings } from "./port-moves.ts";
 
 const unanswered =
   (what: string) =>
@@ -69,10 +72,22 @@ function stateOf(context: DockerContext, network: NetworkAnswer): NetworkState {
   return { ...planned, interfaceName: interfaceName ?? planned.interfaceName };
 }
 
+const isOnWeft = (networks: readonly NetworkState[]): boolean => networks.some(({ driver }) => driver === "weft");
+
+const restrictedPorts = (container: Inspected, restrictions: readonly PortRestriction[]): ClosingPorts[] =>
+  Array.from(restrictedBindings(container, restrictions), ([hostPort, own]) => ({
+    container: container.Name.slice(1),
+    ports: `${hostPort}/tcp`,
+    firewall: "",
+    commands: [],
+    admitted: admissionText(own),
+  }));
+
 export async function closingPorts(context: DockerContext, inspector: FirewallInspector, question: PortsQuestion): Promise<ClosingPorts[]> {
   const dockerd = { settings: context.settings(), version: context.records.version };
   const planned = question.networks.map(plannedState);
   const { containers } = await context.docker.read().catch(unanswered("its containers"));
+  const restricted: ClosingPorts[] = [];
   const moves = containers.map(async (listed) => {
     const { Id, Labels } = listed;
     const service = question.services.find(({ name }) => name === `${Labels?.[PROJECT_LABEL]}/${Labels?.[COMPOSE_SERVICE_LABEL]}`);
@@ -81,12 +96,16 @@ export async function closingPorts(context: DockerContext, inspector: FirewallIn
     const networks = await Promise.all(Object.keys(container.NetworkSettings?.Networks ?? {}).map((name) => networkCalled(context, name)));
     const before = networks.flatMap((one) => (one === null ? [] : stateOf(context, one)));
     const after = before.map((one) => planned.find(({ name }) => name === one.name) ?? one);
-    const isOlder = context.host.grandfathering.predates("0.8.0", originOfListed(context.records, listed));
-    const restrictions = isOlder
-      ? []
-      : labelRestrictions({ engine: "docker", labels: Labels ?? {}, exposed: exposedPorts(container), ingress: [] });
+    const labels = { ...Labels, ...(service.domain !== "" && { [DOMAIN_LABEL]: service.domain }) };
+    const isSameLabel = labels[DOMAIN_LABEL] === Labels?.[DOMAIN_LABEL];
+    const isOlder = isSameLabel && context.host.grandfathering.predates("0.8.0", originOfListed(context.records, listed));
+    const restrictions = isOlder ? [] : labelRestrictions({ engine: "docker", labels, exposed: exposedPorts(container), ingress: [] });
+    if (isOnWeft(after) && !(isOnWeft(before) && isSameLabel)) restricted.push(...restrictedPorts(container, restrictions));
     return portMoves(container, { before, after, ingress: service.ingress, restrictions }, dockerd);
   });
   const found = await inspector.closings((await Promise.all(moves)).flat());
-  return found.map((one) => ({ container: one.container, ports: formatPorts(one), firewall: one.firewall, commands: [...one.commands] }));
+  return [
+    ...found.map((one) => ({ container: one.container, ports: formatPorts(one), firewall: one.firewall, commands: [...one.commands] })),
+    ...restricted.sort((a, b) => compareText(a.container, b.container)),
+  ];
 }

@@ -143,6 +143,14 @@ function passes({ clients }: PortRestriction, source: string | null): boolean {
   return admits(subnets, source) || (clients.includes(LAN) && isPrivateAddress(source));
 }
 
+/** The host's ports that these restrictions would apply to, each with its own. */
+export function restrictedBindings(container: Inspected, restrictions: readonly PortRestriction[]): Map<number, PortRestriction[]> {
+  const all = bindingsOf(container).map(
+    (binding) => [binding.hostPort, restrictions.filter((one) => isRestrictedBy(one, binding))] as const,
+  );
+  return new Map(all.filter(([, own]) => own.length > 0));
+}
+
 export interface Change {
   readonly before: readonly NetworkState[];
   readonly after: readonly NetworkState[];
