@@ -9,6 +9,8 @@ import { LIMIT_OPTIONS } from "../../controller/views/engine-options.ts";
 import { KNOWN_LABELS } from "../../controller/views/label-warnings.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
 import { recreateCommand, recreateNetwork, recreateSteps } from "../../diagnostics/recreate.ts";
+import { ANYWHERE } from "../../net/text.ts";
+import { restrictedPlaces } from "../../projects/access.ts";
 import { COMPOSE_LABELS, DOMAIN_LABEL, isOneOff } from "../../projects/labels.ts";
 import { misspeltLists } from "../../records/label-spelling.ts";
 import { COMPOSE_SERVICE_LABEL, PROJECT_LABEL } from "../../records/projects.ts";
@@ -98,6 +100,12 @@ function ofFailure({ host }: DockerContext, one: Compared, record: FailedStart, 
   return warn`${failed}, and its next start failed too (${refusal}): ${remedy`fix that, and run ${start}`}`;
 }
 
+/** Reports whether the container's label restricts a site, while it or the `owner` of its namespace publishes a port at all addresses. */
+function isOpenPastDomain(container: Listed, owner: Listed | undefined): boolean {
+  const isPublished = (owner ?? container).Ports?.some(({ IP, Type }) => Type === "tcp" && ANYWHERE.includes(IP ?? "")) ?? false;
+  return isPublished && restrictedPlaces(container.Labels![DOMAIN_LABEL]!).length > 0;
+}
+
 /** Docker's own drivers ignore allowlists in `driver_opts`. Those for which Weft closes the container have their own warning. */
 function ofIdleLabels({ docker, records, host }: DockerContext, { container, state, owner }: Compared): Diagnostic | [] {
   if (state !== "elsewhere" && owner === undefined) return [];
@@ -115,7 +123,8 @@ function ofIdleLabels({ docker, records, host }: DockerContext, { container, sta
   const hasList = slips.length > 0 || keys.some((key) => lists.includes(key));
   const isSpared = hasList && host.grandfathering.predates("0.8.0", originOfListed(records, container));
   const later = isSpared ? ", and Weft would close or stop a new container with this allowlist" : "";
-  return warn`the ${what} of container ${name} (${keys.join(", ")}) have no effect${later}, because ${whyElsewhere(docker, container, owner)}`;
+  const open = labels.includes(DOMAIN_LABEL) && isOpenPastDomain(container, owner) ? ", and the published ports are open to everyone" : "";
+  return warn`the ${what} of container ${name} (${keys.join(", ")}) have no effect${open}${later}, because ${whyElsewhere(docker, container, owner)}`;
 }
 
 /** The networks that a project can recreate, to give them another driver. One that other projects use can't be removed. */

@@ -50,6 +50,8 @@ export function readDomains(context: Context, sandbox: SandboxRecord): Domain[] 
 }
 
 const TRANSLATE = "give the domain from=, password= or auth=, or the option public if it needs no protection";
+/** A proxy that is still in front would keep sending the site's visitors to a network that the container has left. */
+const UNROUTE = ". Then remove the other proxy's labels";
 
 /** A site of this service that is public already stays so, with a warning (views/label-warnings.ts). */
 function untranslated(context: Context, sandbox: SandboxRecord, domains: readonly Domain[]): string | null {
@@ -59,7 +61,9 @@ function untranslated(context: Context, sandbox: SandboxRecord, domains: readonl
   const services = [...context.state.services.values(), ...keptServices(context).map(({ record }) => record)];
   const published = services.flatMap((one) => (one.name === serviceNameOf(sandbox) ? undecided(one.domains ?? []) : []));
   const open = undecided(domains).find((domain) => domainsAround(published, domain).length === 0);
-  return open === undefined ? null : `${why}, so ${domainText(open)} would be open to everyone: ${TRANSLATE}`;
+  return open === undefined
+    ? null
+    : `${why}, so ${domainText(open)} would be open to everyone: ${TRANSLATE}${key === undefined ? "" : UNROUTE}`;
 }
 
 /** Reports whether its labels decide about its service. A user may have moved it to another one, which mustn't become public by that. */

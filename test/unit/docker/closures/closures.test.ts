@@ -99,6 +99,19 @@ it("only warns of a container from before the upgrade, urgently", async () => {
   expect(sentences(warnings)).toEqual([expect.stringContaining("have no effect, and Weft would close or stop a new container")]);
 });
 
+it.each([
+  ["wiki.example.com,from=lan", "0.0.0.0", true],
+  ["wiki.example.com,from=lan", "127.0.0.1", false],
+  ["wiki.example.com", "0.0.0.0", false],
+])("says whether a sidecar's idle domain %s leaves a port at %s open", async (domain, IP, isOpen) => {
+  add("vpn", {});
+  Object.assign(known["/containers/vpn/json"]!, { Ports: [{ PrivatePort: 80, Type: "tcp", IP }] });
+  add("app", { labels: { "weft.domain": domain }, owner: "vpn" });
+  expect(await verdict()).toBeNull();
+  const effect = `have no effect${isOpen ? ", and the published ports are open to everyone" : ""}, because it uses the network`;
+  expect(sentences(bench.controller.warnings().filter((one) => one.subject.name === "app"))).toEqual([expect.stringContaining(effect)]);
+});
+
 it("says that a container is open if the host has no rules for it", async () => {
   add("app", { labels: NONE });
   await verdict();
