@@ -5,7 +5,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { parseAddress } from "../net/address.ts";
-import { containsAddress } from "../net/prefix.ts";
+import { containsAddress, containsPrefix, formatPrefix, type Prefix } from "../net/prefix.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
@@ -18,7 +18,7 @@ import type { Caddy } from "./process/caddy.ts";
 import { proxiesOf } from "./routes/clients.ts";
 import { type DoorCertificate, placeholderOf } from "./routes/handshakes.ts";
 import type { DoorSettings } from "./routes/settings.ts";
-import { sitesOf, tunnelNetworks } from "./routes/sites.ts";
+import { hasOnlyContainers, sitesOf, tunnelNetworks } from "./routes/sites.ts";
 import { ownStandInRanges, standInRanges } from "./routes/stand-ins.ts";
 import { hasLoopback, type LocalSubnets, prefixesIn, privateVisitors } from "./routes/visitors.ts";
 
@@ -72,14 +72,20 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
   const services = kinds.servedBy(isShared).servicesWithDomains();
   const standIns = isShared ? standInRanges(options.cluster.nodes().map(({ node }) => node)) : ownStandInRanges(atDoor);
   const trustedPrograms = standIns.flatMap(({ client, programs }) => (isAmong(client, trust) ? programs : []));
+  const senders = [...trust, ...serviceNetworks.flatMap(({ subnets }) => subnets)];
   const settings: DoorSettings = {
     ...(trust.length > 0 && { placeholder: await placeholderOf(own) }),
     ports: [hostPort(HTTP_PORT), hostPort(HTTPS_PORT)],
     ...sites,
     ...certificatesOf(options, situation),
     challenges: situation.challenges,
-    trust: [...trust, ...trustedPrograms, ...serviceNetworks.flatMap(({ subnets }) => subnets)],
-    proxies: { ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own), serviceNetworks, server: isMoved ? ofHost : [] },
+    trust: [...senders, ...trustedPrograms],
+    proxies: {
+      ...proxiesOf(trust, privateVisitors([LOCAL_VISITORS], around), around.own),
+      serviceNetworks,
+      onHosts: containersAmong(options, senders, isShared),
+      server: isMoved ? ofHost : [],
+    },
     near: privateVisitors([LOCAL_VISITORS, ...config.door.private], around),
     privateWords: config.door.private,
     privateClients: privateVisitors(config.door.private, around),
@@ -96,6 +102,17 @@ export async function wantedDoor(options: Options, situation: DoorSituation): Pr
 
 const isAmong = (address: string, words: readonly string[]): boolean =>
   prefixesIn(words).some((prefix) => containsAddress(prefix, parseAddress(address)));
+
+/** Returns the parts of these addresses and subnets from which containers of the door's hosts arrive. */
+function containersAmong({ controller, cluster }: Options, words: readonly string[], isShared: boolean): string[] {
+  if (words.length === 0) return [];
+  const networks = controller.doors.allNetworks().filter(hasOnlyContainers);
+  const hosts = isShared ? cluster.nodes().flatMap(({ node }) => node.addresses) : [];
+  const [given, own] = [prefixesIn(words), prefixesIn([...networks.flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet)), ...hosts])];
+  const within = (inner: readonly Prefix[], outer: readonly Prefix[]): Prefix[] =>
+    inner.filter((one) => outer.some((other) => containsPrefix(other, one)));
+  return [...new Set([...within(given, own), ...within(own, given)].map(formatPrefix))].sort();
+}
 
 function certificatesOf(
   { own, cluster }: Options,

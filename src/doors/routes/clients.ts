@@ -27,6 +27,8 @@ export interface Proxies {
   readonly cdns: readonly string[];
   /** Those single addresses, local or public, that aren't a host's or a container's. They have no requests of their own. */
   readonly dedicated: readonly string[];
+  /** Those that are containers of the door's hosts, with the addresses that they have here. */
+  readonly onHosts: readonly string[];
   /** The addresses of the host's containers here, if the door has left port 80 or 443 to a web server, which may be one of them. */
   readonly server: readonly string[];
 }
@@ -36,7 +38,7 @@ export function proxiesOf(
   trust: readonly string[],
   local: readonly string[],
   own: readonly string[],
-): Omit<Proxies, "serviceNetworks" | "server"> {
+): Omit<Proxies, "serviceNetworks" | "onHosts" | "server"> {
   const within = (words: readonly string[]): ((one: Prefix) => boolean) => {
     const outer = prefixesIn(words);
     return (one) => outer.some((each) => containsPrefix(each, one));

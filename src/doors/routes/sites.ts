@@ -138,7 +138,7 @@ function guardsOf(services: Services, names: ReadonlySet<string>, loginOf: Login
 }
 
 /** Visitors of the host's ports may have addresses of other kinds of networks: a macvlan network's subnet is the LAN's. */
-const hasOnlyContainers = ({ driver, internal }: NetworkRecord): boolean => internal || driver === "bridge" || driver === "overlay";
+export const hasOnlyContainers = ({ driver, internal }: NetworkRecord): boolean => internal || driver === "bridge" || driver === "overlay";
 
 /** Those of the host's networks that may have a tunnel. Visitors from outside may arrive with addresses of the doors' or the mesh. */
 export const tunnelNetworks = (services: Services, all: readonly NetworkRecord[], listed: readonly string[]): ServiceNetwork[] =>

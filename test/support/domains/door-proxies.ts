@@ -132,6 +132,7 @@ export function testProxies(caddy: () => Promise<string>): void {
       ["proxy6", ["2001:DB8:1::A"], "2001:DB8:1::A", OPEN],
       ["proxy", [AT.lan6, AT.proxy6, AT.inProxySubnet], AT.lan6, OPEN],
       ["proxy", [AT.inProxySubnet], AT.inProxySubnet, OPEN],
+      ["proxy", [DOOR], DOOR, OPEN],
       ["balancer", [AT.lan], AT.lan, OPEN],
       ["proxy", [STRANGER], STRANGER, CLOSED],
       ["proxy6", [AT.lan, STRANGER_6], STRANGER_6, CLOSED],
@@ -318,6 +319,12 @@ export function testProxies(caddy: () => Promise<string>): void {
       expect(await statuses(tunnel, forwarding(AT.lan))).toEqual([200, 200, 403]);
       expect(await statuses(tunnel, forwarding(AT.office))).toEqual(CLOSED);
       expect((await ask(tunnel, "listed.example.org", forwarding(STRANGER))).body).toContain(`Your address ${STRANGER}`);
+    });
+
+    it("a container that Docker gives the host's address for a visitor admits nobody", async () => {
+      const [{ IPAM }] = await daemon.json("network", "inspect", "shop");
+      const proxy = inSandbox("shop-1", DOOR);
+      for (const client of [IPAM.Config[0].Gateway, DOOR]) expect(await statuses(proxy, forwarding(client))).toEqual(CLOSED);
     });
 
     it("a container on an internal network isn't believed", async () => {

@@ -49,7 +49,7 @@ it.each([
   ["2.11.9-weft", "1h", false],
 ])("sets the limits that Caddy %s has", (version, pause, allowsEarlyData) => {
   const empty = { sites: [], guards: [], serviceNetworks: [], certificates: [], trust: [], privateClients: [], near: [], challenges: [] };
-  const proxies = { serviceNetworks: [], local: [], balancers: [], cdns: [], dedicated: [], server: [] };
+  const proxies = { serviceNetworks: [], local: [], balancers: [], cdns: [], dedicated: [], onHosts: [], server: [] };
   const options = { hasHttp3: false, keepsConnections: true, compresses: false, accessLogPath: null };
   const config = doorConfig({ ...empty, ...options, proxies, isShared: false, standIns: [], privateWords: [], ready: new Set() }, version);
   const { door } = (config as { apps: { http: { servers: { door: Record<string, unknown> } } } }).apps.http.servers;
