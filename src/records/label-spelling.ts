@@ -44,6 +44,8 @@ function slipOf(name: string, known: readonly string[]): string | undefined {
 /** Also reads "wetf.domain", and "weft.domain:NAME" from a list, which Docker splits at the first "=". Null: it isn't for Weft. */
 export function meantLabel(key: string, value: string, known: readonly string[]): MeantLabel | null {
   const [, name = key, rest] = /^\s*([^:\s]{8,})[:\s]+(.*)$/s.exec(key) ?? [];
+  // Traefik's keys contain the names that a user has given to routers and services.
+  if (key.startsWith("traefik.")) return null;
   const isOwn = name.startsWith("weft.");
   // A stray "=" may have split the key.
   const [, restOfKey, restOfValue = ""] = /^([\w.-]{0,20})=(.*)$/s.exec(value) ?? [];
