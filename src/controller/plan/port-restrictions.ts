@@ -11,7 +11,7 @@
 import { translates } from "../../nat/rules.ts";
 import type { Gate, HostPort, Publication } from "../../nat/types.ts";
 import { LAN } from "../../net/access.ts";
-import { covers, type Domain, domainText, isPrivateName, leadsToMembers, placesIn, restrictedBy } from "../../net/domain.ts";
+import { covers, type Domain, domainsAround, domainText, isPrivateName, leadsToMembers, placesIn, restrictedBy } from "../../net/domain.ts";
 import { rangeSize } from "../../net/port-spec.ts";
 import { formatPrefix } from "../../net/prefix.ts";
 import { labelledOrMistake, strayLabel } from "../../projects/access.ts";
@@ -26,6 +26,7 @@ import {
   SERVICE_LABEL,
   serviceNameOf,
 } from "../../projects/labels.ts";
+import { isTraefik, protectingLabel, undecided } from "../../projects/traefik.ts";
 import { HTTP_PORT, HTTPS_PORT, hasPasswords, httpPort, portOf } from "../../records/domains.ts";
 import { isAtLoopback } from "../../records/doors.ts";
 import { type GuardedDomain, sitesAround, withInherited } from "../../records/inheritance.ts";
@@ -126,13 +127,19 @@ const domainLabelOf = (sandbox: Labelled): string | undefined =>
 /** Reports whether the container has a domain in a label that can't be read. */
 export const hasUnreadableDomain = (sandbox: SandboxRecord): boolean => typeof labelledOrMistake(domainLabelOf(sandbox)) === "string";
 
+/** Reports whether a new site stays closed, because another proxy's labels have protected it (changes/projects/claims.ts). */
+const isUntranslated = ({ labels }: Labelled, domains: readonly Domain[], service: ServiceRecord | undefined): boolean =>
+  protectingLabel(labels) !== undefined &&
+  !isTraefik(labels) &&
+  undecided(domains).some((domain) => domainsAround(undecided(service?.domains ?? []), domain).length === 0);
+
 /** What the container's label `weft.domain` asks for. `usedKeys`: the labels that policies use. */
 export function labelRestrictions(sandbox: Labelled, usedKeys: readonly string[] = [], service?: ServiceRecord): PortRestriction[] {
   const text = domainLabelOf(sandbox);
   if (!text) return [];
   const domains = labelledOrMistake(text);
   if (typeof domains === "string") return [{ ...closed(placesIn(text).map(domainText)[0] ?? "its site"), port: null }];
-  const isClosed = strayLabel(sandbox, usedKeys) !== null;
+  const isClosed = strayLabel(sandbox, usedKeys) !== null || isUntranslated(sandbox, domains, service);
   return domains.filter(leadsToMembers).flatMap((domain) => {
     const limits = isClosed ? [closed(domainText(domain))] : limitsOf(service, domains, domain);
     return limits.flatMap((limit): PortRestriction[] => {

@@ -184,6 +184,9 @@ describe("a container", () => {
     [{ "weft.domain": "nas.internal", "weft.health": "http:3000/" }, LAN, ALL],
     [{ "weft.domain": SHOP, "weft.password": "secret" }, "", ALL],
     [{ "weft.domain": "shop.example.com,pasword=secret" }, "", ""],
+    [{ "weft.domain": SHOP, "traefik.http.routers.web.middlewares": "lan-only" }, "", ALL],
+    [{ "weft.domain": `${SHOP},public`, "traefik.http.routers.web.middlewares": "lan-only" }, ALL, ALL],
+    [{ "weft.domain": SHOP, "traefik.http.routers.weft.service": "weft" }, ALL, ALL],
   ])("with the labels %j is restricted before and after it has a service", async (labels, web, ssh) => {
     const id = await run(labels);
     expect([admitted(), admitted(2222)]).toEqual([web, ssh]);
