@@ -10,7 +10,7 @@ import { withoutSecrets } from "../../net/secrets.ts";
 import { bareAddress } from "../../net/text.ts";
 import { isSameService, leftRestricted, referenceOf } from "../../projects/holds.ts";
 import { labelledDomains } from "../../projects/labels.ts";
-import { domainPorts, hasDomains, reachedAmong, restrictionsOf } from "../../records/domains.ts";
+import { domainPorts, hasDomains, portOf, reachedAmong, restrictionsOf } from "../../records/domains.ts";
 import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, HOST_DOOR_NETWORK, isDoor } from "../../records/doors.ts";
 import { ASLEEP_PORTS_MAX, type Id, type NetworkRecord, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
 import { doorServices } from "../plan/door-ports.ts";
@@ -186,6 +186,7 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
     ...optionsInPaths(service),
     ...bypassWarnings(context, service, members),
     ...pastAllowlist(service, networks, members),
+    ...besideRestricted(service),
   ];
 }
 
@@ -225,6 +226,21 @@ function closedMember(context: ViewContext, member: SandboxRecord, port: number)
 
 const unrestricted = (service: ServiceRecord): Domain[] =>
   (service.domains ?? []).filter((domain) => leadsToMembers(domain) && restrictionsOf(service, domain).length === 0);
+
+/** In "a.example.com b.example.com,from=lan", the option may be meant for both. The app may also show each name other pages. */
+function besideRestricted(service: ServiceRecord): Diagnostic[] {
+  const wholeSites = (service.domains ?? []).filter((domain) => leadsToMembers(domain) && domain.path === "");
+  const restricted = wholeSites.filter((domain) => restrictionsOf(service, domain).length > 0);
+  return wholeSites.flatMap((domain) => {
+    const other = restricted.find((one) => portOf(service, one) === portOf(service, domain));
+    if (other === undefined || restricted.includes(domain) || domain.isPublic || isPrivateName(domain.name)) return [];
+    const advice = remedy`repeat the options after each name, or give ${domain.name} the option public if you want that`;
+    return diagnostic(
+      "domain-beside-restricted",
+      service.name,
+    )`everyone can visit ${domain.name}, which leads to the same port of service ${service.name} as the restricted ${other.name}: ${advice}`;
+  });
+}
 
 /** A list with a subnet and `door` reads as if only that subnet could connect. */
 function pastAllowlist(service: ServiceRecord, networks: readonly NetworkRecord[], members: readonly SandboxRecord[]): Diagnostic[] {

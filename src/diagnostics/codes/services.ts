@@ -67,6 +67,7 @@ export const SERVICES = {
     "sandbox",
     "A domain or the target of a redirect is written with `http://`, but visitors are sent to HTTPS.",
   ],
+  "domain-beside-restricted": ["note", "service", "An open name leads to the same program as a restricted one."],
   "domain-past-allowlist": ["warning", "service", "An allowlist has addresses, but the front door admits all visitors."],
   "domain-hides-visitors": ["warning", "sandbox", "Traefik is behind the front door, so its `ipallowlist` may admit everyone."],
   "domain-bypassed": ["warning", "service", "A published port of a container from before 0.8.0 leads past the restrictions of a domain."],

@@ -69,6 +69,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "domain-certificate": "[Check DNS and the ports](troubleshooting.md#a-site-doesnt-open-or-has-no-certificate).",
   "domain-conflict": "See [a worker's own front door](front-doors.md#a-workers-own-front-door).",
   "domain-hides-visitors": "Add `from=` or `public`, or [put Traefik in front](traefik.md#moving-one-site-at-a-time).",
+  "domain-beside-restricted": "Repeat the [options](access.md) after each name, or add `public`.",
   "domain-past-allowlist": "Give the domain [`from=`](access.md#client-addresses), or `public`.",
   "domain-http-ignored": "Add the option [`plain`](domains.md#plain-http), or remove `http://`.",
   "domain-path-closed": "Restrict [the path](access.md#paths) too, or mark it `public`.",

@@ -142,6 +142,13 @@ describe("a service with domains", () => {
 });
 
 describe("the front door", () => {
+  it.each(["from=lan", "public"])("notes an open name beside a restricted one, until it has %s", async (option) => {
+    await site(manager, "web", "own", "a.example.com b.example.com,from=lan c.example.com,port=81 d.internal");
+    const change = () => done(manager.controller.services.update("web", { domainAdd: parseDomains(`a.example.com,${option}`) }));
+    const { text } = await expectRemedy("domain-beside-restricted", ofService("web"), change);
+    expect(text).toContain("everyone can visit a.example.com, which leads to the same port of service web as the restricted b.example.com");
+  });
+
   it("of an earlier version is reported while the cluster has a restricted domain", async () => {
     await site(manager, "web", "apps", "shop.example.com");
     const services = () => manager.controller.doors.servicesWithDomains();
