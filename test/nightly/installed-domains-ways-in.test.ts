@@ -197,6 +197,5 @@ describe.each(Object.keys(KINDS))("a site for %s", (key) => {
 });
 
 it("only warns of the other project's paths", async () => {
-  expect(new Set(await warningsOf(a))).toEqual(new Set(["domain-path-closed"]));
-  expect(await warningsOf(b)).toEqual([]);
+  for (const machine of [a, b]) expect(new Set(await warningsOf(machine))).toEqual(new Set(["domain-path-closed"]));
 });

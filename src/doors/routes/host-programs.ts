@@ -8,7 +8,6 @@
 //
 // Containers on Docker's bridges and clients of a VPN on the host count as the same addresses, but arrive with them, and so stay local.
 import { type Route, subroute } from "../caddy-json.ts";
-import type { DoorSettings } from "./settings.ts";
 import { stateText } from "./state-files.ts";
 
 /** Lists the hosts' addresses. In the configuration, each temporary address and each new bridge would reload the door. */
@@ -37,11 +36,12 @@ const BY_DEVELOPER: Route = {
 /**
  * Notes whether the client is a program of a host. A trusted proxy on that host may name one as its client: nginx does behind `ssh -R`,
  * and a container does for the visitors that docker-proxy relays. At the cluster's door, only containers arrive with a host's address.
+ * `onHosts`: the trusted containers of the hosts.
  */
-export function hostProgramRoutes({ isShared, proxies }: Pick<DoorSettings, "isShared" | "proxies">): Route[] {
+export function hostProgramRoutes(isShared: boolean, onHosts: readonly string[]): Route[] {
   const byAddress = { match: [isOfHost("sender")], handle: [{ handler: "vars", of_host: true }] };
   const hide = subroute([{ match: [{ not: [BY_DEVELOPER] }], handle: [{ handler: "vars", hidden: "host" }] }]);
-  const byContainer = proxies.onHosts.length === 0 ? [] : [{ ...REPORTED, remote_ip: { ranges: proxies.onHosts } }];
+  const byContainer = onHosts.length === 0 ? [] : [{ ...REPORTED, remote_ip: { ranges: onHosts } }];
   return [
     { handle: [{ handler: "vars", hosts: stateText(HOSTS_FILE), sender: "{http.request.remote.host}" }] },
     ...(isShared ? [] : [byAddress]),

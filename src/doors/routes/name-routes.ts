@@ -149,7 +149,7 @@ const clientChecks = ({ privateClients, privateWords, narrowed, serviceNetworks,
 
 /** `sites`: those of the name and of its wildcard, by precedence. */
 function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: DoorSettings, shared: SharedRoutes): Route[] {
-  const { ports, ready, proxies, near, keepsConnections } = settings;
+  const { ports, ready, proxies, near, isShared, keepsConnections } = settings;
   const sharing = (isNeeded: boolean, name: string, create: () => readonly Route[]): Route[] =>
     isNeeded ? [{ handle: [shared.invoke(name, create)] }] : [];
   const hasPrivate = sites.some(({ name }) => isPrivateName(name)) || guards.some(({ rules }) => rules.some(({ from }) => from));
@@ -164,7 +164,7 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
   };
   return [
     ...sites.map((site) => siteRoute(site, ready.has(site.name))),
-    ...sharing(hasPrivate, "programs", () => hostProgramRoutes(settings)),
+    ...sharing(hasPrivate, "programs", () => hostProgramRoutes(isShared, proxies.onHosts)),
     ...sharing(hasPrivate || guards.some(({ wakers }) => wakers), "hidden", () => hiddenRoutes(proxies, near)),
     ...addressRoutes(guards),
     ...sharing(hasPrivate, "clients", () => clientChecks(settings)),

@@ -127,11 +127,12 @@ function replacementOn(host: SimHost): Replacement {
   });
 }
 
-/** Runs the command, and the issuer after each change. Returns the last progress. */
-async function follow(host: SimHost): Promise<Progress> {
+/** Runs the command, and the issuer after each change. Returns the last progress, or the first that `isEnough`. */
+async function follow(host: SimHost, isEnough?: (progress: Progress) => boolean): Promise<Progress> {
   let last: Progress | undefined;
   for await (const progress of replacementOn(host).run(new AbortController().signal)) {
     last = progress;
+    if (isEnough?.(progress)) break;
     await issue(host);
   }
   return last!;
@@ -390,7 +391,11 @@ describe("the revocation", () => {
   it("waits for a front door that still shows the certificate, also while that is down", async () => {
     const serial = serialOf();
     stale[c.name] = [serial];
-    expect((await replace()).steps.at(-1)).toMatchObject({ details: [expect.stringContaining(`host ${c.name} may still show`)] });
+    const isOnlyRevoking = ({ steps }: Progress): boolean => steps.slice(0, -1).every(({ state }) => state === "replaced");
+    const { steps } = await world.finish("replace", follow(a, isOnlyRevoking), PATIENCE_MS);
+    expect(steps.at(-1)).toMatchObject({ details: [expect.stringContaining(`host ${c.name} may still show`)] });
+    await inBackground(replacementOn(a));
+    expect(revoked).toEqual([]);
     await lose(c);
     stale = {};
     expect((await replace()).steps.at(-1)).toMatchObject({ state: "blocked", details: [expect.stringContaining(`--force ${c.name}`)] });
