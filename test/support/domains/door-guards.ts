@@ -282,7 +282,10 @@ export function testGuards(caddy: () => Promise<string>): void {
     const byGateway = ["--connect-to", `::${ipam[0]!.gateway}:`];
     const atGateway = ["open.internal", "inside.example.org", "inside.internal"].map((name) => from("agent", name, ...byGateway));
     expect(await Promise.all(atGateway)).toEqual([200, 200, 403]);
-    expect(answerIn(await daemon.host.must([...CURL, ...byGateway, "https://inside.internal/"])).status).toBe(200);
+    expect(answerIn(await daemon.host.must([...CURL, ...byGateway, "https://inside.internal/"]))).toEqual({
+      status: 403,
+      body: expect.stringContaining("a program on its own host"),
+    });
   });
 
   it("knows of an allowlist or an egress policy before the sandbox's first request", async () => {
