@@ -149,13 +149,13 @@ it("gives a moved site the visitor's address, beside the sites that haven't move
   await expectOnlyLan("wiki");
   expect(await host.must("docker exec git-app-1 sort -u /tmp/visitors")).toBe(LAN);
   expect(await visit(LAN, "git", "--http1.1", "-H", "Connection: Upgrade", "-H", "Upgrade: websocket")).toBe(`${LAN} 200`);
-  // docker-proxy relays these connections, as it does those of IPv6 visitors.
-  for (const address of ["127.0.0.1", "[::1]"])
-    expect(await host.must(`curl -sk --connect-to '::${address}:' https://git.example.com/cgi-bin/app`)).toContain("proxy or tunnel");
   const status = await host.must("sudo weft status --format json");
   expect(
     diagnosedIn(status, "label-unknown", "firewall-blocks-port", "door-http3-closed", "door-client-hidden", "domain-hides-visitors"),
   ).toEqual([]);
+  // docker-proxy relays these connections, as it does those of IPv6 visitors.
+  for (const address of ["127.0.0.1", "[::1]"])
+    expect(await host.must(`curl -sk --connect-to '::${address}:' https://git.example.com/cgi-bin/app`)).toContain("a proxy hides yours");
 });
 
 it("believes no other container that names a visitor", async () => {

@@ -13,9 +13,9 @@ export const HIDDEN_LOG = fileLog(NAME);
 
 /**
  * "proxy": one that isn't trusted, or names no client. "container": a trusted one, which may not vouch for this site's visitors. "host": a
- * program of a host, which may be a proxy (host-programs.ts).
+ * program of a host, which may be a proxy. "relay": a trusted proxy elsewhere has such a program for its client (host-programs.ts).
  */
-const CAUSES = ["proxy", "container", "host"] as const;
+const CAUSES = ["proxy", "container", "host", "relay"] as const;
 type Cause = (typeof CAUSES)[number];
 
 /** A matcher for requests whose client is hidden for this cause. */
@@ -24,6 +24,13 @@ export const isHidden = (cause: Cause): Route => ({ vars: { hidden: [cause] } })
 const REMEDIES: Readonly<Record<Exclude<Cause, "host">, string>> = {
   proxy: "add the proxy to Weft's setting door.trust, and make it send X-Forwarded-For",
   container: "add the proxy, which is on another network than the site, to Weft's setting door.private, as `weft status` shows",
+  relay: "let the proxy see its visitors' addresses, as `weft status` shows",
+};
+
+const HIDERS: Readonly<Record<keyof typeof REMEDIES, string>> = {
+  proxy: "{http.vars.hider}",
+  container: "{http.request.remote.host}",
+  relay: "{http.vars.forwarder}",
 };
 
 /** The route that answers such a request. */
@@ -33,7 +40,7 @@ export const hiddenRefusal = (cause: keyof typeof REMEDIES, status: number): Rou
     ...loggedAs(NAME),
     logValue("site", "{http.vars.site}"),
     logValue("cause", cause),
-    logValue("proxy", cause === "proxy" ? "{http.vars.hider}" : "{http.request.remote.host}"),
+    logValue("proxy", HIDERS[cause]),
     logValue("trusted", "{http.vars.trusted}"),
     logValue("unnamed", "{http.vars.unnamed}"),
     answer(status, `This site only admits some addresses, and a proxy hides yours. The operator can ${REMEDIES[cause]}.`),
@@ -127,6 +134,8 @@ function warning(refusal: Refused, trustsHost: boolean, privateClients: readonly
   if (unnamed === true)
     return warn`${site} has refused a request from ${proxy} in the last hour, because door.trust includes that address, and the request named no client: ${remedy`if that is a proxy, make it append its client to X-Forwarded-For, in nginx with \`${FOR_NGINX}\`. Otherwise, make it send "X-Forwarded-For: ${proxy}", or list only your proxies' own addresses in door.trust`}`;
   const what = `${site} has refused a request that ${proxy} forwarded in the last hour`;
+  if (cause === "relay")
+    return warn`${what}, because its client was the proxy's own host. Docker shows a container that address for IPv6 visitors if its networks have no IPv6, and for the host's programs and containers: ${remedy`give the proxy's network \`enable_ipv6: true\`, or publish its ports at 0.0.0.0, so that visitors use IPv4. Let a monitor call the site's container by its name`}`;
   if (cause === "container")
     return warn`${what}, because that container is on another network: ${remedy`if it is your proxy, set door.private to ${JSON.stringify([...privateClients, proxy])}, and restart the daemon. The next \`up\` may change that address, unless its network has a subnet under ipam.config, and the container an ipv4_address or ipv6_address in it`}`;
   if (trusted === true)

@@ -7,7 +7,9 @@
 //   any address, at the cluster's door  a stand-in for its host   that host's address
 //
 // Containers on Docker's bridges and clients of a VPN on the host count as the same addresses, but arrive with them, and so stay local.
+import type { Json } from "../../store/store.ts";
 import { type Route, subroute } from "../caddy-json.ts";
+import { isHidden } from "./hidden-clients.ts";
 import { stateText } from "./state-files.ts";
 
 /** Lists the hosts' addresses. In the configuration, each temporary address and each new bridge would reload the door. */
@@ -33,19 +35,38 @@ const BY_DEVELOPER: Route = {
   not: LIKE_A_PROXY.map((one) => ({ ...one, not: [REPORTED] })),
 };
 
+const AT_LOOPBACK: Route = { client_ip: { ranges: ["127.0.0.0/8", "::1/128"] } };
+
+/** An unknown proxy has its own remedy, so that cause stays. */
+const hiding = (cause: string): Json =>
+  subroute([{ match: [{ not: [BY_DEVELOPER, isHidden("proxy")] }], handle: [{ handler: "vars", hidden: cause }] }]);
+
+/** The route for requests of these `senders` whose client has a host's address. */
+const ifHostIsNamed = (senders: Route, cause: string): Route => ({
+  match: [senders],
+  handle: [subroute([{ match: [isOfHost("client_ip")], handle: [hiding(cause)] }])],
+});
+
 /**
- * Notes whether the client is a program of a host. A trusted proxy on that host may name one as its client: nginx does behind `ssh -R`,
- * and a container does for the visitors that docker-proxy relays. At the cluster's door, only containers arrive with a host's address.
- * `onHosts`: the trusted containers of the hosts.
+ * Notes whether the client is a program of a host. A trusted proxy may name one as its client: nginx does behind `ssh -R`, and a container
+ * does for the visitors that docker-proxy relays. These routes follow those of clients.ts.
+ *
+ * `isShared`: at the cluster's door, only containers arrive with a host's address. `onHosts`: the hosts' trusted containers.
  */
 export function hostProgramRoutes(isShared: boolean, onHosts: readonly string[]): Route[] {
   const byAddress = { match: [isOfHost("sender")], handle: [{ handler: "vars", of_host: true }] };
-  const hide = subroute([{ match: [{ not: [BY_DEVELOPER] }], handle: [{ handler: "vars", hidden: "host" }] }]);
-  const byContainer = onHosts.length === 0 ? [] : [{ ...REPORTED, remote_ip: { ranges: onHosts } }];
   return [
     { handle: [{ handler: "vars", hosts: stateText(HOSTS_FILE), sender: "{http.request.remote.host}" }] },
     ...(isShared ? [] : [byAddress]),
-    { match: [{ ...FROM_PROGRAM, not: [REPORTED] }, { client_ip: { ranges: ["127.0.0.0/8", "::1/128"] } }], handle: [hide] },
-    { match: [FROM_PROGRAM, ...byContainer], handle: [subroute([{ match: [isOfHost("client_ip")], handle: [hide] }])] },
+    { match: [AT_LOOPBACK], handle: [hiding("relay")] },
+    ...(onHosts.length === 0 ? [] : [ifHostIsNamed({ ...REPORTED, remote_ip: { ranges: onHosts } }, "relay")]),
+    {
+      match: [
+        { ...FROM_PROGRAM, not: [REPORTED] },
+        { ...FROM_PROGRAM, ...AT_LOOPBACK },
+      ],
+      handle: [hiding("host")],
+    },
+    ifHostIsNamed(FROM_PROGRAM, "host"),
   ];
 }

@@ -164,8 +164,8 @@ function routesOf(sites: readonly Site[], guards: readonly Guard[], settings: Do
   };
   return [
     ...sites.map((site) => siteRoute(site, ready.has(site.name))),
-    ...sharing(hasPrivate, "programs", () => hostProgramRoutes(isShared, proxies.onHosts)),
     ...sharing(hasPrivate || guards.some(({ wakers }) => wakers), "hidden", () => hiddenRoutes(proxies, near)),
+    ...sharing(hasPrivate, "programs", () => hostProgramRoutes(isShared, proxies.onHosts)),
     ...addressRoutes(guards),
     ...sharing(hasPrivate, "clients", () => clientChecks(settings)),
     ...sharing(internal.length > 0, "internal", () => serviceNetworkRoutes(internal)),

@@ -36,6 +36,7 @@ const NOT_ALLOWED = firstOf(
 const refusal = (ofPrivateName: string): Json =>
   firstOf(
     hiddenRefusal("proxy", 403),
+    hiddenRefusal("relay", 403),
     hostRefusal("door.private"),
     { match: [{ vars: { internal: ["true"] } }], handle: [answer(403, ofPrivateName)] },
     { handle: [NOT_ALLOWED] },
@@ -48,7 +49,7 @@ const UNLESS_OF_CONTAINER = firstOf(hiddenRefusal("container", 403));
 export const LIST_ROUTES: readonly Route[] = [
   {
     match: [{ vars: { unlisted: ["true"] } }],
-    handle: [firstOf(hiddenRefusal("proxy", 403), hostRefusal("from="), { handle: [NOT_ALLOWED] })],
+    handle: [firstOf(hiddenRefusal("proxy", 403), hiddenRefusal("relay", 403), hostRefusal("from="), { handle: [NOT_ALLOWED] })],
   },
   { match: [{ vars: { listed: ["true"] } }], handle: [UNLESS_OF_CONTAINER] },
 ];
@@ -62,7 +63,7 @@ function namedPrograms(words: readonly string[]): Route[] {
 
 /** A matcher for the known clients in these subnets. `words`: the list as its user has written it. */
 export function knownIn(ranges: readonly string[], words: readonly string[] = ranges): Route {
-  const known = { client_ip: { ranges }, not: [{ vars: { hidden: ["proxy", "host"] } }] };
+  const known = { client_ip: { ranges }, not: [{ vars: { hidden: ["proxy", "host", "relay"] } }] };
   const programs = namedPrograms(words);
   return programs.length === 0 ? known : { not: [{ not: [known, ...programs] }] };
 }

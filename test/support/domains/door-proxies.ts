@@ -321,12 +321,6 @@ export function testProxies(caddy: () => Promise<string>): void {
       expect((await ask(tunnel, "listed.example.org", forwarding(STRANGER))).body).toContain(`Your address ${STRANGER}`);
     });
 
-    it("a container that Docker gives the host's address for a visitor admits nobody", async () => {
-      const [{ IPAM }] = await daemon.json("network", "inspect", "shop");
-      const proxy = inSandbox("shop-1", DOOR);
-      for (const client of [IPAM.Config[0].Gateway, DOOR]) expect(await statuses(proxy, forwarding(client))).toEqual(CLOSED);
-    });
-
     it("a container on an internal network isn't believed", async () => {
       for (const family of ["-4", "-6"])
         for (const name of ["vault.example.org", ...RESTRICTED])
@@ -357,6 +351,20 @@ export function testProxies(caddy: () => Promise<string>): void {
       expect([await statuses(tunnel, forwarding(STRANGER)), await statuses(tunnel, forwarding(AT.lan))]).toEqual([CLOSED, OPEN]);
       expect(await statuses(inSandbox("blog-1", "door", "-6"), forwarding(AT.lan))).toEqual(CLOSED);
     });
+
+    it.each(["shop", "plain"])(
+      "a container on %s that has the host for its client admits nobody, although the host is listed",
+      async (network) => {
+        await restart(["127.0.0.1"], ["local", "127.0.0.1"]);
+        const [{ IPAM }] = await daemon.json("network", "inspect", network);
+        const proxy = inSandbox(`${network}-1`, DOOR);
+        for (const client of [IPAM.Config[0].Gateway, DOOR, "127.0.0.1"]) {
+          expect(await statuses(proxy, forwarding(client))).toEqual(CLOSED);
+          expect((await ask(proxy, "host.example.org", forwarding(client))).status).toBe(403);
+        }
+        expect(await warnings()).toMatchObject([{ code: "door-client-hidden", remedy: expect.stringContaining("enable_ipv6: true") }]);
+      },
+    );
 
     it("a container that door.private leaves out gets no private name by claiming an address in it", async () => {
       await restart(["127.0.0.1"], [AT.lan]);
