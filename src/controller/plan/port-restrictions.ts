@@ -201,6 +201,10 @@ export function keepsOpenPorts(context: Records, owner: PortOwner): boolean {
   return context.grandfathering.predates("0.8.0", owner.createdAt) || (isMadeByLabels(owner) && here.length + elsewhere.length > 0);
 }
 
+/** Reports whether naming an address would open one of the owner's ports. No advice about something else may suggest that. */
+export const hasRestrictedPort = (context: Records, owner: PortOwner): boolean =>
+  portRestrictions(context, owner).some((restriction) => owner.ports.some((port) => concerns(restriction, port)));
+
 /** Reports whether the restriction concerns one of these published ports. */
 export const concerns = ({ port }: PortRestriction, published: PublishedPort): boolean =>
   isRestrictable(published) && (port === null || (published.port <= port && port < published.port + published.count));

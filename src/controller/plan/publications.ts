@@ -246,8 +246,8 @@ const placeOf = (publication: Publication): SocketAddress =>
 
 const hostPlace = ({ hostAddress, hostPort }: HostPort): SocketAddress => ({ address: hostAddress, port: hostPort });
 
-/** Warns about ports published for a family whose clients can't reach them. */
-export function publishWarnings(context: Records, sandbox: SandboxRecord): Diagnostic[] {
+/** Warns about ports published for a family whose clients can't reach them. `isRestricted`: naming an address would open one. */
+export function publishWarnings(context: Records, sandbox: SandboxRecord, isRestricted: boolean): Diagnostic[] {
   if (sandbox.ports.length === 0) return [];
   const targets = publishTargets(context, sandbox);
   const views = targets.length === 0 ? viewEndpoints(context, sandbox) : [];
@@ -261,7 +261,7 @@ export function publishWarnings(context: Records, sandbox: SandboxRecord): Diagn
   const withoutIpv4 =
     targets[0]?.family === 6 ? sandbox.ports.filter(({ hostAddress }) => hostAddress !== null && !isIpv6(hostAddress)) : [];
   const closed = mayBeRelayed(context, sandbox) ? [] : proxied(sandbox.ports).filter(({ hostAddress }) => !isLoopback(hostAddress));
-  if (closed.length > 0) return [closedWarning(sandbox, closed, targets)];
+  if (closed.length > 0) return [closedWarning(sandbox, closed, targets, isRestricted)];
   const warn = diagnostic("ports-one-family", sandbox.name);
   const withoutIpv6 = portsWithoutIpv6(sandbox.ports, targets);
   if (withoutIpv6.length > 0 && !mayBeRelayed(context, sandbox)) {
@@ -288,7 +288,12 @@ export function publishLabel(ports: readonly PublishedPort[]): Step {
   return label("weft.publish", ports.map(word).join(","));
 }
 
-function closedWarning({ name, ports }: SandboxRecord, closed: readonly HostPort[], targets: readonly PublishTarget[]): Diagnostic {
+function closedWarning(
+  { name, ports }: SandboxRecord,
+  closed: readonly HostPort[],
+  targets: readonly PublishTarget[],
+  isRestricted: boolean,
+): Diagnostic {
   const warn = diagnostic("ports-docker-proxy", name);
   const why = "because its rules can't tell apart clients that Docker relays";
   if (closed.some(({ hostAddress }) => !isIpv6(hostAddress)))
@@ -296,7 +301,7 @@ function closedWarning({ name, ports }: SandboxRecord, closed: readonly HostPort
   // Older versions don't start with ip6tables alone.
   const inDocker = "set ip6tables=true in Docker's settings, and before Docker 27 also experimental=true";
   const other = targets.some(({ family }) => family === 6) ? inDocker : "add IPv6 to its network";
-  return warn`its ports are closed over IPv6, ${why}: ${remedy`publish them at 0.0.0.0, or ${other}`}`;
+  return warn`its ports are closed over IPv6, ${why}: ${remedy`${isRestricted ? "" : "publish them at 0.0.0.0, or "}${other}`}`;
 }
 
 /** Reports whether a sandbox without IPv6, reachable over IPv4 in this mode, gets relayed IPv6 ports on the host. */

@@ -18,11 +18,12 @@ import {
 import { isMesh } from "../../records/roles.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { isGuarded } from "./allowlists.ts";
+import { hasRestrictedPort } from "./port-restrictions.ts";
 import { FAMILIES, type PublishTarget, placesOf, publishTargets, relaysOf, translationOf } from "./publications.ts";
 import { returningAddresses } from "./return-routes.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
-type WithUnderlay = Records & Pick<PlanContext, "underlay">;
+type WithUnderlay = Records & Pick<PlanContext, "underlay" | "cluster" | "grandfathering" | "door">;
 type WithNat = Records & { readonly nat?: Pick<HostNat, "skipsClusterPorts"> };
 
 function entranceOf({ state }: Pick<PlanContext, "state">, { id }: ServiceRecord): EndpointRecord | undefined {
@@ -114,7 +115,8 @@ export function missedEntrance(context: WithUnderlay, service: ServiceRecord, sa
   const warn = diagnostic("member-unreachable", sandbox.name);
   const ports = `the published ports of service ${service.name} don't reach sandbox ${sandbox.name}${by}, because`;
   if (isServedByEngine(sandbox) && missed.length < targets.length && first.family === 6) {
-    const advice = remedy`add ${option("ipv6")} to it, or publish the ports on 0.0.0.0. ${subnetForIpv6(service.id)}`;
+    const other = hasRestrictedPort(context, service) ? "" : ", or publish the ports on 0.0.0.0";
+    const advice = remedy`add ${option("ipv6")} to it${other}. ${subnetForIpv6(service.id)}`;
     return warn`${ports} its network has no IPv6: ${advice}`;
   }
   if (isServedByEngine(sandbox))

@@ -4,6 +4,7 @@ import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import type { SandboxRecord } from "../../records/records.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { roamingWarnings, sharedNames } from "../plan/other-hosts.ts";
+import { hasRestrictedPort } from "../plan/port-restrictions.ts";
 import { publishWarnings } from "../plan/publications.ts";
 import { missedEntrance } from "../plan/service-ports.ts";
 import type { ViewContext } from "../state/context.ts";
@@ -29,7 +30,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
   return [
     ...[warning, ...ofMember].filter((one) => one !== null),
     ...faultsOf(context, sandbox),
-    ...publishWarnings(context, sandbox),
+    ...publishWarnings(context, sandbox, hasRestrictedPort(context, sandbox)),
     ...restrictionNotes(context, sandbox),
     ...bypassWarnings(context, sandbox),
     ...firewallWarnings(context, networks),

@@ -47,6 +47,15 @@ describe("the ports of a sandbox", () => {
     expect(remedy).toBe("give network shop a higher gw-priority");
   });
 
+  it("that a domain restricts get no advice to name an address, which would open them", async () => {
+    await controller.networks.create({ name: "guarded", options: { "weft.ingress": "10.0.0.0/8" } });
+    const { id, name } = await startContainer(bench, "shop/web", "guarded", { labels: { "weft.domain": "shop.example.com,from=lan" } });
+    const port = { protocol: "tcp", hostPort: 8080, port: 80, count: 1, isShared: true, isDefaultAddress: true } as const;
+    const published = [{ ...port, hostAddress: "::", isProxied: true } as const];
+    await controller.containers.route(id, { order: [], foreign: [], stubAddress: null, leavesLikeDocker: false, ports: published });
+    expect(sentences(await ofSandbox(name)())).toContainEqual(expect.stringMatching(/closed over IPv6, [^:]*: add IPv6 to its network$/));
+  });
+
   it.each([
     ["at 0.0.0.0", "::", "its ports are closed over IPv6"],
     ["with the label", "0.0.0.0", "its ports are closed to other machines"],
