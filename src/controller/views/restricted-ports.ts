@@ -5,11 +5,11 @@ import { command, type Diagnostic, diagnostic, label, option, remedy } from "../
 import { admits } from "../../nat/gates.ts";
 import { LAN } from "../../net/access.ts";
 import { formatRange } from "../../net/port-spec.ts";
-import { isIpv6 } from "../../net/text.ts";
+import { ANYWHERE, isIpv6 } from "../../net/text.ts";
 import { isMadeByLabels, PUBLISH } from "../../projects/labels.ts";
 import { isAtLoopback } from "../../records/doors.ts";
 import { NO_PORT } from "../../records/published-ports.ts";
-import type { PublishedPort } from "../../records/records.ts";
+import type { PublishedPort, SandboxRecord } from "../../records/records.ts";
 import { lentPorts } from "../plan/lent-ports.ts";
 import {
   admittedSubnets,
@@ -90,6 +90,24 @@ export function restrictionNotes(context: ViewContext, owner: PortOwner): Diagno
     const advice = remedy`to open it to everyone who reaches this host, past the site's restriction, name an address, as with ${opening(context, owner, port)}. For only the LAN, name the host's address there. Containers on its network can call it by its name, at port ${range(port.port, port.count)}`;
     return note`${what}. A proxy or tunnel on this host must lead to the domain, because this port would admit its visitors. Other clients should use the domain too: ${advice}`;
   });
+}
+
+/** Names the restricted sites' ports that are open at 0.0.0.0 or ::. Their user may have copied that address from an example. */
+export function openingNotes(context: ViewContext, sandbox: SandboxRecord): Diagnostic[] {
+  const open = sandbox.ports.filter((port) => ANYWHERE.includes(port.hostAddress ?? "") && !isRestrictable(port));
+  const restrictions = open.length === 0 ? [] : portRestrictions(context, sandbox).filter(({ isPending }) => !isPending);
+  const notes = new Map<number, Diagnostic>();
+  for (const port of open) {
+    const restriction = restrictions.find((one) => concerns(one, { ...port, hostAddress: null }));
+    if (restriction === undefined) continue;
+    const note = diagnostic("port-unrestricted", sandbox.name);
+    const advice = remedy`unless you want that, publish it without the address ${port.hostAddress!}`;
+    notes.set(
+      port.hostPort,
+      note`everyone who reaches port ${range(port.hostPort, port.count)} gets to sandbox ${sandbox.name}, although ${restriction.reason}: ${advice}`,
+    );
+  }
+  return [...notes.values()];
 }
 
 /** For a client at `address` that uses a published port. `isUsed` selects that port. */

@@ -15,7 +15,7 @@ import { labelWarnings } from "./label-warnings.ts";
 import { faultsOf } from "./member-faults.ts";
 import { unseenProgram } from "./membership.ts";
 import { olderRuleWarnings } from "./older-sandboxes.ts";
-import { restrictionNotes } from "./restricted-ports.ts";
+import { openingNotes, restrictionNotes } from "./restricted-ports.ts";
 import { serviceOf } from "./services.ts";
 import { settingWarnings } from "./settings.ts";
 
@@ -32,6 +32,7 @@ export function sandboxWarnings(context: ViewContext, sandbox: SandboxRecord): r
     ...faultsOf(context, sandbox),
     ...publishWarnings(context, sandbox, hasRestrictedPort(context, sandbox)),
     ...restrictionNotes(context, sandbox),
+    ...openingNotes(context, sandbox),
     ...bypassWarnings(context, sandbox),
     ...firewallWarnings(context, networks),
     ...sharedNames(context, sandbox),

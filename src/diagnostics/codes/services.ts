@@ -6,6 +6,7 @@ export const SERVICES = {
   "return-route-failed": ["error", "sandbox", "Weft can't add the route by which a container answers the clients of published ports."],
 
   "service-local": ["warning", "service", "A service is on a network of the cluster, but exists only on this host."],
+  "port-unrestricted": ["note", "sandbox", "A port at 0.0.0.0 or :: leads past the restrictions of a domain."],
   "port-restricted": ["note", "sandbox", "A published port only admits some clients, because a restricted domain leads to the same port."],
   "service-port-restricted": ["note", "service", "A service's published port only admits some clients, because its domain is restricted."],
   "service-port-taken": ["error", "service", "A port that a service publishes on all hosts is in use on this one."],

@@ -176,6 +176,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "portable-socket-limit": "Close some, or raise the limit of open files.",
   "portable-unsupported": "Change the service, or run its members on Linux.",
   "portable-without-tcp": "Install [a build that has it](portable.md).",
+  "port-unrestricted": "Unless you want that, [remove the address](ports.md#ports-of-a-restricted-domain).",
   "port-restricted": NAME_ADDRESS,
   "ports-behind-lan": "Give another network a higher `gw_priority`, or remove the ports.",
   "ports-docker-proxy": "Publish them with the label `weft.publish`.",

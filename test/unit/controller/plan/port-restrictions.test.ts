@@ -171,6 +171,17 @@ it.each([
   expect((await ofService("web")()).some(({ code }) => code === "domain-bypassed")).toBe(isReported);
 });
 
+it.each(["0.0.0.0", "[::]"])("notes a port that %s keeps open, until it has no address", async (address) => {
+  await site(LOCKED);
+  const named = ports(`${address}:9090:3000`);
+  await member({ publish: [...named, ...ports("0.0.0.0:2222:22 127.0.0.1:9091:3000")] });
+  const { sandboxes } = bench.controller;
+  const follow = () => sandboxes.update("web-1", { publishRemove: named, publishAdd: ports() });
+  const { text } = await expectRemedy("port-unrestricted", () => sandboxes.warnings(sandboxes.inspect("web-1").sandbox), follow);
+  expect(text).toContain("everyone who reaches port 9090 gets to sandbox web-1, although shop.example.com has a password");
+  expect(admitted()).toBe("");
+});
+
 describe("a container", () => {
   async function run(labels: Labels, more: { number?: number; containerCreatedAt?: string } = {}, network?: string): Promise<string> {
     const on = network ?? (await projectNetwork(bench, "shop")).id;
