@@ -45,7 +45,9 @@ async function imageArchive() {
     for (const path of [unpacked, ...["tmp", "etc", "var/lib/nginx"].map((one) => join(image, one))]) mkdirSync(path, { recursive: true });
     await unpack(unpacked, await withDependencies(PACKAGES), (name) => PACKAGES.includes(name));
     const system = readdirSync("/usr/lib").find((name) => name.endsWith("-linux-gnu")) ?? "";
-    const env = { LD_LIBRARY_PATH: ["usr/lib", "lib"].map((one) => join(unpacked, one, system)).join(":") };
+    // The machine's loader may prefer other folders, such as a newer GCC's. The image's loader doesn't know those.
+    const folders = [unpacked, "/"].flatMap((root) => ["usr/lib", "lib"].map((one) => join(root, one, system)));
+    const env = { LD_LIBRARY_PATH: folders.join(":") };
     for (const path of PROGRAMS.map((name) => programPath(name, unpacked))) {
       cpSync(path, join(image, "bin", basename(path)), { dereference: true });
       for (const [library] of (await run(["ldd", path], { env })).matchAll(/\/\S+/g))
