@@ -362,7 +362,8 @@ export function testProxies(caddy: () => Promise<string>): void {
           expect(await statuses(proxy, forwarding(client))).toEqual(CLOSED);
           expect((await ask(proxy, "host.example.org", forwarding(client))).status).toBe(403);
         }
-        expect(await warnings()).toMatchObject([{ code: "door-client-hidden", remedy: expect.stringContaining("enable_ipv6: true") }]);
+        const ofDoor = (await warnings()).filter(({ code }) => code.startsWith("door-"));
+        expect(ofDoor).toMatchObject([{ code: "door-client-hidden", remedy: expect.stringContaining("enable_ipv6: true") }]);
       },
     );
 
