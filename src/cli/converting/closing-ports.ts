@@ -59,13 +59,11 @@ export async function requireOpenPorts(request: Request, config: Config, scope: 
   if (serving.length === 0) return [];
   const closing = await request.checkPorts({
     networks: scope.networks.filter(({ isKept }) => !isKept).map((one) => plannedNetwork(config, one)),
-    services: serving
-      .map(serviceOf)
-      .map((name) => ({
-        name: `${request.project.name}/${name}`,
-        ingress: ingressOf(config.services[name]!),
-        domain: domainOf(config.services[name]!),
-      })),
+    services: serving.map(serviceOf).map((name) => ({
+      name: `${request.project.name}/${name}`,
+      ingress: ingressOf(config.services[name]!),
+      domain: domainOf(config.services[name]!),
+    })),
   });
   refuseClosing(request.project, closing);
   return [...new Set(closing.map(noteOf))];
