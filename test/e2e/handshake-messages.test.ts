@@ -1,8 +1,7 @@
 // Messages of handshakes between two data paths with real sockets.
 import { randomBytes } from "node:crypto";
-import { constants, getPriority, setPriority } from "node:os";
 import { join } from "node:path";
-import { afterEach, expect, onTestFinished, test } from "vitest";
+import { afterEach, expect, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import type { EspEvent, EspTransport } from "../../src/datapath/datapath-api.ts";
 import { EARLIER_PER_SENDER_S, REPEATS_PER_SENDER_S } from "../../src/datapath/handshakes/filter.ts";
@@ -86,10 +85,6 @@ test.each(["trapEngine", "killWorker"] as const)("senders are still expected aft
 });
 
 test("a flood keeps out neither traffic, nor real handshakes, nor the events of keys", async () => {
-  // The data path's threads inherit this. If other tests took their CPU time, the kernel would drop the messages with the flood.
-  const priority = getPriority();
-  setPriority(constants.priority.PRIORITY_HIGHEST);
-  onTestFinished(() => setPriority(priority));
   const { hosts, events } = await pair("ipv4", "udp");
   const [from, to] = hosts.datapaths;
   const [own, peer] = OUTER.ipv4;
@@ -105,7 +100,7 @@ test("a flood keeps out neither traffic, nor real handshakes, nor the events of 
   ];
   const texts = junk.map((datagram) => Buffer.from(datagram).toString("hex"));
   const startMs = performance.now();
-  const flood = lab.background(host, ["python3", FLOOD, FLOOD_SOURCE, peer, `${FLOOD_PER_S}`, ...texts]);
+  const flood = lab.background(host, ["python3", FLOOD, FLOOD_SOURCE, peer, hosts.namespaces.path("h1"), `${FLOOD_PER_S}`, ...texts]);
   await eventually("the flood has begun", async () => ((await drops(to!))["esp-unknown-spi"] ?? 0n) > 10_000n);
 
   await hosts.key({ family: "ipv4", transport: "udp" });
@@ -120,6 +115,7 @@ test("a flood keeps out neither traffic, nor real handshakes, nor the events of 
     await eventually(`note ${round} is reported`, () => ofPeer("told").length === round);
   }
   await ping.until(/100 packets transmitted, 100 received/);
+  expect(flood.child.exitCode, "the flood has lasted").toBeNull();
   await flood.end();
   const elapsedS = (performance.now() - startMs) / 1000;
 
