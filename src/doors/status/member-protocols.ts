@@ -5,7 +5,7 @@
 // that doesn't fit is asked again, because a server may listen before it is ready for TLS, as Traefik does.
 import { request } from "node:http";
 import { Socket } from "node:net";
-import { setTimeout as pause } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import { type Diagnostic, diagnostic, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
 import { type Domain, leadsToMembers } from "../../net/domain.ts";
 import type { Connector } from "../../netns/health-probe.ts";
@@ -57,10 +57,25 @@ function outcomeOn(socket: Socket, ask: (resolve: (outcome: Outcome) => void) =>
 /** By Node's codes. Caddy accepts some of the answers that get other codes of Node's parser. */
 const OUTCOMES: Readonly<Record<string, Outcome>> = { HPE_INVALID_CONSTANT: "foreign", ECONNRESET: "closes" };
 
+/**
+ * Reports whether the server has spoken first, as SSH does, and then closes the socket. Node's HTTP client would report such bytes as a
+ * closed connection. The event loop only polls a new socket in its next turn.
+ */
+async function hasGreeted(socket: Socket): Promise<boolean> {
+  socket.on("error", () => {});
+  await nextTurn();
+  await nextTurn();
+  if (socket.bytesRead === 0) return false;
+  socket.destroy();
+  return true;
+}
+
 /** At a port for HTTPS, Go and nginx answer a plain request with 400, and Proxmox with a redirect to the same page. */
-function tryPlain(socket: Socket, host: string, method = "HEAD", path = "/"): Promise<Outcome> {
+async function tryPlain(socket: Socket, host: string, method = "HEAD", path = "/"): Promise<Outcome> {
+  if (await hasGreeted(socket)) return "foreign";
   const headers = { host, "x-forwarded-proto": "https", "user-agent": "weft-health-check", connection: "close" };
-  return outcomeOn(socket, (resolve) => {
+  return await outcomeOn(socket, (resolve) => {
+    if (socket.destroyed) return resolve("closes");
     const call = request({ createConnection: () => socket, method, path, headers }, ({ statusCode, headers: { location = "" } }) =>
       resolve(statusCode === 400 || /^https:\/\/[^/]+\/?$/.test(location) ? "fails" : "works"),
     );

@@ -1,11 +1,12 @@
 // Members whose protocol differs from their domain's, with real connections on the loopback.
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { createServer as createPlain } from "node:http";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { createServer as createSecure } from "node:tls";
 import { expect, it, onTestFinished } from "vitest";
 import { type Asked, MemberProtocols } from "../../../../src/doors/status/member-protocols.ts";
 import { parseDomains } from "../../../../src/net/domain.ts";
+import type { Connector } from "../../../../src/netns/health-probe.ts";
 import { native } from "../../../../src/ports/native.ts";
 import type { ServiceRecord } from "../../../../src/records/records.ts";
 import { createPlaceholder } from "../../../../src/trust/site-authority.ts";
@@ -18,7 +19,12 @@ function lateMember(isReady: () => boolean, nowMs: () => number): Promise<() => 
   return memberWith((socket) => (isReady() ? secure : plain).emit("connection", socket), "git.example.com,https", nowMs);
 }
 
-async function memberWith(serve: (socket: Socket) => void, domain: string, nowMs: () => number): Promise<() => boolean> {
+async function memberWith(
+  serve: (socket: Socket) => void,
+  domain: string,
+  nowMs: () => number,
+  connector: Connector = native(),
+): Promise<() => boolean> {
   const server = createServer((socket) => serve(socket.on("error", () => {}))).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
   await once(server, "listening");
@@ -26,7 +32,7 @@ async function memberWith(serve: (socket: Socket) => void, domain: string, nowMs
   const domains = parseDomains(`${domain},port=${port}`);
   const service = { name: "proxy", labels: {}, ports: [], domains } as unknown as ServiceRecord;
   const member: Asked = { id: "1", name: "proxy-1", namespacePath: "/proc/self/ns/net", address: "127.0.0.1", isServing: true };
-  const members = new MemberProtocols(native(), nowMs);
+  const members = new MemberProtocols(connector, nowMs);
   return () => {
     members.follow([[service, [member]]]);
     return members.mismatch(service, member.id, port, () => []) !== null;
@@ -60,6 +66,14 @@ it("withdraws the warning about a member that took longer", async () => {
 it.each(["git.example.com", "git.example.com,https"])("warns of an SSH server behind %s", async (domain) => {
   const greet = (socket: Socket): void => void socket.resume().write("SSH-2.0-OpenSSH_10.0\r\n");
   await expect.poll(await memberWith(greet, domain, () => 0), { timeout: 30_000 }).toBe(true);
+});
+
+it("warns of an SSH server whose greeting is there before Weft asks", async () => {
+  const greetings = new EventEmitter();
+  const greet = (socket: Socket): void => void socket.resume().write("SSH-2.0-OpenSSH_10.0\r\n", () => greetings.emit("sent"));
+  const connectTcp: Connector["connectTcp"] = async (...args) =>
+    (await Promise.all([native().connectTcp(...args), once(greetings, "sent")]))[0];
+  await expect.poll(await memberWith(greet, "git.example.com,https", () => 0, { connectTcp }), { timeout: 30_000 }).toBe(true);
 });
 
 it("warns of a server that closes each connection without an answer, as Redis does", async () => {
