@@ -99,7 +99,8 @@ const DEFAULT_GATEWAY = /^\S+\t0{8}\t(?!0{8})([\dA-F]{8})\t/gm;
 
 /**
  * The addresses with which the host's own programs arrive here. pasta keeps each client's address, except for the one that it has copied
- * into this namespace. Older versions put the gateway's in its place. `outer`: the pid of a process in the host's network namespace.
+ * into this namespace. pasta before 2024-08 replaces that with the gateway's.
+ * `outer`: the pid of a process in the host's network namespace.
  */
 export function outerAddresses(helper: string, outer: string): string[] {
   const found = (path: string, pattern: RegExp): string[] => Array.from((readText(path) ?? "").matchAll(pattern), ([, text]) => text!);

@@ -23,6 +23,7 @@ import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domai
 import { containsPrefix } from "../net/prefix.ts";
 import { isNamesake } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
+import { prefixesIn } from "../records/private-visitors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
 import { permits } from "../trust/site-authority.ts";
 import { checkDnsRequest, checkZone, type DnsRequest } from "./certificates/dns-providers.ts";
@@ -39,7 +40,7 @@ import { unvisitedBy } from "./cluster/unvisited.ts";
 import { INITIAL_CONFIG, isUsable, objection, userWith } from "./process/caddy.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 import { lenientHosts } from "./routes/stand-ins.ts";
-import { hasLoopback, prefixesIn } from "./routes/visitors.ts";
+import { hasLoopback } from "./routes/visitors.ts";
 import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./status/states.ts";
 
 /** It exists while the service of Caddy's package is running. */

@@ -5,9 +5,10 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { Config } from "../config/load.ts";
 import type { CnmController } from "../controller/controller.ts";
 import { parseAddress } from "../net/address.ts";
-import { containsAddress, containsPrefix, formatPrefix, type Prefix } from "../net/prefix.ts";
+import { commonSubnets, containsAddress, formatPrefix } from "../net/prefix.ts";
 import { HTTP_PORT, HTTPS_PORT } from "../records/domains.ts";
 import { LOCAL_VISITORS } from "../records/doors.ts";
+import { type LocalSubnets, prefixesIn, privateVisitors } from "../records/private-visitors.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
 import { Certificates, type Pair } from "./certificates/rows.ts";
 import type { DoorHostView } from "./cluster/hosts.ts";
@@ -20,7 +21,7 @@ import { type DoorCertificate, placeholderOf } from "./routes/handshakes.ts";
 import type { DoorSettings } from "./routes/settings.ts";
 import { hasOnlyContainers, sitesOf, tunnelNetworks } from "./routes/sites.ts";
 import { ownStandInRanges, standInRanges } from "./routes/stand-ins.ts";
-import { hasLoopback, type LocalSubnets, prefixesIn, privateVisitors } from "./routes/visitors.ts";
+import { hasLoopback } from "./routes/visitors.ts";
 
 interface Options {
   readonly controller: Pick<CnmController, "doors">;
@@ -108,10 +109,9 @@ function containersAmong({ controller, cluster }: Options, words: readonly strin
   if (words.length === 0) return [];
   const networks = controller.doors.allNetworks().filter(hasOnlyContainers);
   const hosts = isShared ? cluster.nodes().flatMap(({ node }) => node.addresses) : [];
-  const [given, own] = [prefixesIn(words), prefixesIn([...networks.flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet)), ...hosts])];
-  const within = (inner: readonly Prefix[], outer: readonly Prefix[]): Prefix[] =>
-    inner.filter((one) => outer.some((other) => containsPrefix(other, one)));
-  return [...new Set([...within(given, own), ...within(own, given)].map(formatPrefix))].sort();
+  const subnets = networks.flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet));
+  const asSubnets = (texts: readonly string[]): string[] => prefixesIn(texts).map(formatPrefix);
+  return commonSubnets(asSubnets(words), asSubnets([...subnets, ...hosts])).sort();
 }
 
 function certificatesOf(

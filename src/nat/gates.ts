@@ -12,7 +12,7 @@
 
 import { parseAddress } from "../net/address.ts";
 import { formatRange, type PortRange } from "../net/port-spec.ts";
-import { containsAddress, containsPrefix, parsePrefix } from "../net/prefix.ts";
+import { containsAddress, parsePrefix } from "../net/prefix.ts";
 import { ANYWHERE, isIpv6 } from "../net/text.ts";
 import { refusalRules } from "./docker-proxy.ts";
 import { chain, outermost } from "./table.ts";
@@ -59,12 +59,6 @@ export function gateChains({ gates = [] }: Pick<NatPlan, "gates">, linux: number
 /** The gates in front of one port of the host. */
 export const gatesAt = (gates: readonly Gate[], { protocol, hostAddress, hostPort }: HostPort): Gate[] =>
   gates.filter(({ address, port, count }) => protocol === "tcp" && address === hostAddress && port <= hostPort && hostPort < port + count);
-
-const within = (inner: readonly string[], outer: readonly string[]): string[] =>
-  inner.filter((one) => outer.some((other) => containsPrefix(parsePrefix(other), parsePrefix(one))));
-
-/** The subnets that are in both lists. */
-export const commonSubnets = (a: readonly string[], b: readonly string[]): string[] => [...new Set([...within(a, b), ...within(b, a)])];
 
 /** Reports whether the address is in one of the subnets. */
 export const admits = (subnets: readonly string[], address: string): boolean =>

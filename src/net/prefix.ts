@@ -103,3 +103,9 @@ export function prefixWithout(prefix: Prefix, holes: readonly Prefix[]): Prefix[
   const half = prefixSize(prefix) / 2n;
   return [prefix.value, prefix.value + half].flatMap((value) => prefixWithout({ family: prefix.family, value, length }, inside));
 }
+
+const within = (inner: readonly string[], outer: readonly string[]): string[] =>
+  inner.filter((one) => outer.some((other) => containsPrefix(parsePrefix(other), parsePrefix(one))));
+
+/** The subnets that are in both lists. */
+export const commonSubnets = (a: readonly string[], b: readonly string[]): string[] => [...new Set([...within(a, b), ...within(b, a)])];

@@ -11,11 +11,11 @@ import { covering, type Domain, domainsAround, domainsOver, isPlainAt, isSamePla
 import { hasPasswords, isGuarded, isNamesake, loginsOf, passwordsOf, restrictionsOf } from "./domains.ts";
 import type { ServiceDomain, ServiceRecord } from "./records.ts";
 
-type Place = Pick<Domain, "name" | "path">;
+type NameAndPath = Pick<Domain, "name" | "path">;
 type Owner = Pick<ServiceRecord, "name" | "cluster" | "project" | "composeName">;
 
 /** A site whose labels ask for restrictions that no service has yet, or that can't be read. */
-export interface UnsettledSite extends Place {
+export interface UnsettledSite extends NameAndPath {
   readonly owner: Owner;
   readonly kinds: readonly Restriction[];
   /** What is the matter with it, and the remedy: "its container hasn't started: ..." */
@@ -25,7 +25,7 @@ export interface UnsettledSite extends Place {
 }
 
 /** A domain of a service, or else an unsettled site. */
-interface Site extends Place, Partial<Pick<UnsettledSite, "reason" | "isDoubtful">> {
+interface Site extends NameAndPath, Partial<Pick<UnsettledSite, "reason" | "isDoubtful">> {
   readonly owner: Owner;
   /** Those that it sets itself, or that its service has for all domains. */
   readonly kinds: readonly Restriction[];
@@ -77,13 +77,13 @@ const isInProject = (service: ServiceRecord, { owner, service: other }: Site): b
   other?.id === service.id || (service.project !== undefined && owner.project === service.project && owner.cluster === service.cluster);
 
 /** The nearest site that `restricts` the place, by the rules for one service's domains. Of two at the same place, the first counts. */
-function nearest(sites: readonly Site[], place: Place, restricts: (site: Site) => boolean): Site | undefined {
+function nearest(sites: readonly Site[], place: NameAndPath, restricts: (site: Site) => boolean): Site | undefined {
   const marked = sites.map((site) => ({ ...site, site, ...(restricts(site) && { from: [] }) }));
   return restrictedBy(marked, place, "from")?.site;
 }
 
 /** The sites that count for this place of the service, those of its project first. */
-function sitesOver(service: ServiceRecord, place: Place, around: SitesAround): Site[] {
+function sitesOver(service: ServiceRecord, place: NameAndPath, around: SitesAround): Site[] {
   const over = domainsOver(around, place);
   const isServedHere = (site: Site): boolean => service.domains!.some((one) => isSamePlace(one, site));
   const counted = over.filter((site) => {
@@ -103,7 +103,7 @@ function isLoginOf(service: ServiceRecord, { name, service: other }: Site): bool
 }
 
 /** What the service's visitors have to pass at the place. `between`: the project's domains, whose `token` and `preflight` count too. */
-function sourcesOf(service: ServiceRecord, place: Place, kind: Restriction, between: readonly Domain[]): ServiceDomain[] {
+function sourcesOf(service: ServiceRecord, place: NameAndPath, kind: Restriction, between: readonly Domain[]): ServiceDomain[] {
   const whole = { name: place.name, path: "", port: null, protocol: "http", redirect: null } as const;
   const { auth: login } = service;
   const sources: (ServiceDomain | false | undefined)[] = [

@@ -227,8 +227,14 @@ export class Replacement {
   #steps(record: TheftRecord, accountError: string | null): Step[] {
     const { cluster } = this.#options;
     return stepsOf({
-      ...{ record, rows: cluster.doorRows, nodes: cluster.nodes(), authority: cluster.authority(), used: this.#names() },
-      ...{ accountError, revocationError: this.revoker.error, nowMs: this.#nowMs() },
+      record,
+      rows: cluster.doorRows,
+      nodes: cluster.nodes(),
+      authority: cluster.authority(),
+      used: this.#names(),
+      accountError,
+      revocationError: this.revoker.error,
+      nowMs: this.#nowMs(),
     });
   }
 

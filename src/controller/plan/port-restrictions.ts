@@ -38,7 +38,7 @@ import type { PlanContext } from "../state/plan-context.ts";
 import { hasOlderRules } from "./older-sandboxes.ts";
 import { claimedServices } from "./policies.ts";
 
-type Records = Pick<PlanContext, "state" | "cluster" | "grandfathering" | "door">;
+type RestrictionContext = Pick<PlanContext, "state" | "cluster" | "grandfathering" | "door">;
 export type PortOwner = SandboxRecord | ServiceRecord;
 
 export interface PortRestriction {
@@ -81,17 +81,17 @@ function limitsOf(service: ServiceRecord | undefined, domains: readonly Domain[]
 const closed = (name: string): Limit => ({ clients: [], reason: `${name} is closed at the front door`, isClosed: true });
 
 /** Reports whether another service's site can be above the domain, so that it inherits restrictions (records/inheritance.ts). */
-const mayInherit = ({ state }: Records, { name, path }: Domain): boolean =>
+const mayInherit = ({ state }: RestrictionContext, { name, path }: Domain): boolean =>
   path !== "" || [...state.services.values()].some(({ domains }) => domains?.some((one) => one.name !== name && covers(one.name, name)));
 
 /** A user's service from before the upgrade inherits nothing. For those of labels, `keepsOpenPorts` decides. */
-function guardedDomains(context: Records, service: ServiceRecord): readonly GuardedDomain[] {
+function guardedDomains(context: RestrictionContext, service: ServiceRecord): readonly GuardedDomain[] {
   const { domains = [], inheritsAccess } = service;
   if (!(inheritsAccess || isMadeByLabels(service)) || !domains.some((domain) => mayInherit(context, domain))) return domains;
   return withInherited(service, sitesAround([...context.state.services.values()])).domains ?? [];
 }
 
-function ofDomains(context: Records, service: ServiceRecord): PortRestriction[] {
+function ofDomains(context: RestrictionContext, service: ServiceRecord): PortRestriction[] {
   const domains = guardedDomains(context, service);
   return domains.filter(leadsToMembers).flatMap((domain) => {
     const isClosed = domain.gap !== undefined || context.door?.closed?.has(service.id);
@@ -151,14 +151,14 @@ export function labelRestrictions(sandbox: Labelled, usedKeys: readonly string[]
   });
 }
 
-function ofLabel({ state }: Records, sandbox: SandboxRecord, service: ServiceRecord | undefined): PortRestriction[] {
+function ofLabel({ state }: RestrictionContext, sandbox: SandboxRecord, service: ServiceRecord | undefined): PortRestriction[] {
   if (!domainLabelOf(sandbox)) return [];
   const policies = state.endpointsOfSandbox(sandbox.id).flatMap(({ networkId }) => state.networks.get(networkId)?.policies ?? []);
   return labelRestrictions(sandbox, labelKeys(policies), service);
 }
 
 /** The container's service, or those that it is about to join. */
-function servicesOf(context: Records, sandbox: SandboxRecord): ServiceRecord[] {
+function servicesOf(context: RestrictionContext, sandbox: SandboxRecord): ServiceRecord[] {
   const { state } = context;
   if (sandbox.service !== null) return [state.services.get(sandbox.service.id) ?? []].flat();
   if (sandbox.engine === undefined || isOneOff(sandbox)) return [];
@@ -167,7 +167,7 @@ function servicesOf(context: Records, sandbox: SandboxRecord): ServiceRecord[] {
   return hasLabel ? [state.serviceByName(serviceNameOf(sandbox)) ?? []].flat() : [];
 }
 
-function ofSandbox(context: Records, sandbox: SandboxRecord): PortRestriction[] {
+function ofSandbox(context: RestrictionContext, sandbox: SandboxRecord): PortRestriction[] {
   if (sandbox.awaitsLabels || (sandbox.isUnnamed && sandbox.engine === "docker")) return [UNKNOWN];
   if (sandbox.service !== null && context.state.isServiceDamaged(sandbox.service.id))
     return [{ port: null, clients: [], reason: "the record of its service is damaged" }];
@@ -178,7 +178,7 @@ function ofSandbox(context: Records, sandbox: SandboxRecord): PortRestriction[] 
   return [...services.flatMap((service) => ofDomains(context, service)), ...ofLabel(context, sandbox, services[0])];
 }
 
-function ofService(context: Records, service: ServiceRecord): PortRestriction[] {
+function ofService(context: RestrictionContext, service: ServiceRecord): PortRestriction[] {
   const elsewhere = service.cluster ? (context.cluster?.membersOf(service.id) ?? []) : [];
   return [
     ...ofDomains(context, service),
@@ -188,11 +188,11 @@ function ofService(context: Records, service: ServiceRecord): PortRestriction[] 
 }
 
 /** What the domains ask of the owner's published ports, even if these are older than this rule. */
-export const portRestrictions = (context: Records, owner: PortOwner): PortRestriction[] =>
+export const portRestrictions = (context: RestrictionContext, owner: PortOwner): PortRestriction[] =>
   isSandbox(owner) ? ofSandbox(context, owner) : ofService(context, owner);
 
 /** Reports whether its ports stay open, because it is from before the upgrade. A service's do until it has a newer member on any host. */
-export function keepsOpenPorts(context: Records, owner: PortOwner): boolean {
+export function keepsOpenPorts(context: RestrictionContext, owner: PortOwner): boolean {
   if (isSandbox(owner)) return hasOlderRules(context, owner);
   const here = context.state.membersOfService(owner.id);
   const elsewhere = owner.cluster ? (context.cluster?.membersOf(owner.id) ?? []) : [];
@@ -202,7 +202,7 @@ export function keepsOpenPorts(context: Records, owner: PortOwner): boolean {
 }
 
 /** Reports whether naming an address would open one of the owner's ports. No advice about something else may suggest that. */
-export const hasRestrictedPort = (context: Records, owner: PortOwner): boolean =>
+export const hasRestrictedPort = (context: RestrictionContext, owner: PortOwner): boolean =>
   portRestrictions(context, owner).some((restriction) => owner.ports.some((port) => concerns(restriction, port)));
 
 /** Reports whether the restriction concerns one of these published ports. */
@@ -241,7 +241,11 @@ const firstPlace = (place: HostPort | Publication): Pick<Gate, "address" | "port
     : { address: place.hostAddress, port: place.hostPort };
 
 /** `reached` is only called if the owner has restrictions, because it may have thousands of ports. */
-export function gatesOf(context: Records & Pick<PlanContext, "attached">, owner: PortOwner, reached: () => readonly Reached[]): Gate[] {
+export function gatesOf(
+  context: RestrictionContext & Pick<PlanContext, "attached">,
+  owner: PortOwner,
+  reached: () => readonly Reached[],
+): Gate[] {
   const restrictions = portRestrictions(context, owner);
   if (restrictions.length === 0 || keepsOpenPorts(context, owner)) return [];
   const all = reached();

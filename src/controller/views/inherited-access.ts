@@ -18,15 +18,15 @@ import type { ServiceRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { awaitedHere, keptServices, otherClaims, projectsOf } from "../state/projects.ts";
 
-type Records = Pick<ViewContext, "state" | "cluster" | "features">;
+type InheritanceContext = Pick<ViewContext, "state" | "cluster" | "features">;
 
 /** `cluster`: whether it is for a service of the cluster. */
 type Whose = { readonly project: string; readonly cluster: boolean };
 
 /** Hosts that may not deploy have no say in other hosts' doors. */
-const trustedClaims = (context: Records) => otherClaims(context).filter(({ mayDeploy }) => mayDeploy);
+const trustedClaims = (context: InheritanceContext) => otherClaims(context).filter(({ mayDeploy }) => mayDeploy);
 
-function allAsks(context: Records, counts: (ask: ServiceClaim, project: string) => boolean): (ServiceClaim & Whose)[] {
+function allAsks(context: InheritanceContext, counts: (ask: ServiceClaim, project: string) => boolean): (ServiceClaim & Whose)[] {
   const isShared = ({ networks }: ServiceClaim): boolean => networks.some((id) => context.state.networks.get(id)?.cluster);
   const own = Array.from(projectsOf(context).claims, ([project, claim]) => ({ project, claim }));
   return [...own, ...trustedClaims(context)].flatMap(({ project, claim }) =>
@@ -35,7 +35,7 @@ function allAsks(context: Records, counts: (ask: ServiceClaim, project: string) 
 }
 
 /** What the service's containers ask for, on all hosts. */
-export function asksOf(context: Records, service: ServiceRecord): ServiceClaim[] {
+export function asksOf(context: InheritanceContext, service: ServiceRecord): ServiceClaim[] {
   const asks = allAsks(
     context,
     (ask, project) => (ask.name === service.name || project === service.project) && isMeant(service, { ...ask, project }),
@@ -43,7 +43,7 @@ export function asksOf(context: Records, service: ServiceRecord): ServiceClaim[]
   return asks.filter(({ cluster }) => cluster === service.cluster || !isMadeByLabels(service));
 }
 
-function allAwaited(context: Records): (AwaitedPlace & Whose)[] {
+function allAwaited(context: InheritanceContext): (AwaitedPlace & Whose)[] {
   return [
     ...[...awaitedHere(context)].flatMap(([project, places]) => places.map((one) => ({ ...one, project, cluster: one.isShared === true }))),
     ...trustedClaims(context).flatMap(({ project, claim: { awaited = [] } }) => awaited.map((one) => ({ ...one, project, cluster: true }))),
@@ -61,7 +61,7 @@ interface Labelled extends Whose {
 /** Reports whether the domain may be above one of the services in question. */
 type Concerns = (domain: Domain) => boolean;
 
-function labelledPlaces(context: Records, concerns: Concerns): Labelled[] {
+function labelledPlaces(context: InheritanceContext, concerns: Concerns): Labelled[] {
   const asks = allAsks(context, ({ domains, places = [] }) => (domains ?? places).some(concerns));
   const asked = asks.flatMap(({ project, cluster, composeName = project, domains, places = [] }): Labelled[] => {
     if (domains === null) return places.map((domain) => ({ project, cluster, composeName, domain }));
@@ -73,7 +73,7 @@ function labelledPlaces(context: Records, concerns: Concerns): Labelled[] {
 
 const NOT_SERVED = "the restriction in its label isn't applied yet: start or remove its container";
 
-function unsettledSites(context: Records, services: readonly ServiceRecord[], concerns: Concerns): UnsettledSite[] {
+function unsettledSites(context: InheritanceContext, services: readonly ServiceRecord[], concerns: Concerns): UnsettledSite[] {
   const served = services.flatMap((service) => service.domains!.map((domain) => ({ ...domain, service })));
   const labelled = labelledPlaces(context, concerns).flatMap((place): UnsettledSite | [] => {
     const { domain, kinds, project, composeName, cluster, isDoubtful = false } = place;
@@ -94,7 +94,7 @@ function unsettledSites(context: Records, services: readonly ServiceRecord[], co
 }
 
 /** What these services may inherit from. `isShared`: at the cluster's door, which knows nothing of this host's own sites. */
-export function surroundingSites(context: Records, heirs: readonly ServiceRecord[], isShared = false): SitesAround {
+export function surroundingSites(context: InheritanceContext, heirs: readonly ServiceRecord[], isShared = false): SitesAround {
   const names = new Set(heirs.flatMap(({ domains = [] }) => domains.map(({ name }) => name)));
   const concerns: Concerns = ({ name }) => names.has(name) || isWildcard(name);
   const counts = ({ cluster }: Pick<ServiceRecord, "cluster">): boolean => cluster || !isShared;
@@ -110,14 +110,14 @@ export function surroundingSites(context: Records, heirs: readonly ServiceRecord
 }
 
 /** Reports whether the service's paths stay open, because it or its containers were created before the upgrade to 0.8.0. */
-export function isSpared(context: Records, service: ServiceRecord): boolean {
+export function isSpared(context: InheritanceContext, service: ServiceRecord): boolean {
   if (service.inheritsAccess) return false;
   const asks = asksOf(context, service);
   return !asks.some(({ inheritsAccess }) => inheritsAccess) && (asks.length > 0 || !isMadeByLabels(service));
 }
 
 /** Returns the services as a door applies them: with what their domains inherit, and with those closed that can't. */
-export function guardedServices(context: Records, services: readonly ServiceRecord[], isShared = false): GuardedService[] {
+export function guardedServices(context: InheritanceContext, services: readonly ServiceRecord[], isShared = false): GuardedService[] {
   if (!services.some(hasDomains)) return [...services];
   const around = surroundingSites(context, services, isShared);
   return services.map((service) => {

@@ -13,14 +13,14 @@ import type { ViewContext } from "../state/context.ts";
 import { isSpared, surroundingSites } from "./inherited-access.ts";
 import { syntaxOf } from "./syntax.ts";
 
-type Records = Pick<ViewContext, "state" | "cluster" | "features">;
+type PathWarningContext = Pick<ViewContext, "state" | "cluster" | "features">;
 
 const siteText = ({ site }: Gap): string => `${domainText(site)} of service ${shownServiceName(site.owner)}`;
 
 const toDecide = (service: ServiceRecord, { domain }: Gap): Phrase =>
   remedy`give it from=, password= or auth= of its own. To open it to everyone instead, ${toOpenDomain(service, domain)}`;
 
-function whyClosedBy(context: Records, service: ServiceRecord, gap: Gap): Phrase {
+function whyClosedBy(context: PathWarningContext, service: ServiceRecord, gap: Gap): Phrase {
   const { site, isInProject } = gap;
   if (isInProject) return say`it inherits from ${siteText(gap)}, which isn't ready, because ${site.reason!}`;
   // The advice repeats the service's own label, without what it inherits.
@@ -30,7 +30,7 @@ function whyClosedBy(context: Records, service: ServiceRecord, gap: Gap): Phrase
 }
 
 /** For `weft domain ls`. */
-export const gapText = (context: Records, service: ServiceRecord, gap: Gap): string =>
+export const gapText = (context: PathWarningContext, service: ServiceRecord, gap: Gap): string =>
   render(whyClosedBy(context, service, gap), syntaxOf(context, { kind: "service", name: service.name }));
 
 function toInherit(service: ServiceRecord): Phrase {
@@ -46,7 +46,7 @@ function stillOpen(service: ServiceRecord, gap: Gap): Diagnostic {
   return warn`${domainText(gap.domain)} doesn't have the restriction of ${siteText(gap)}, because service ${shownServiceName(service)} is from before the upgrade to Weft 0.8.0: ${advice}`;
 }
 
-function warningsOf(context: Records, service: ServiceRecord, counts: (gap: Gap) => boolean): Diagnostic[] {
+function warningsOf(context: PathWarningContext, service: ServiceRecord, counts: (gap: Gap) => boolean): Diagnostic[] {
   const gaps = gapsOf(service, surroundingSites(context, [service])).filter(counts);
   if (gaps.length === 0) return [];
   if (isSpared(context, service)) return gaps.flatMap((gap) => (gap.site.reason === undefined ? stillOpen(service, gap) : []));
@@ -58,7 +58,7 @@ function warningsOf(context: Records, service: ServiceRecord, counts: (gap: Gap)
 }
 
 /** Also those of the paths below the service's sites, so that whoever restricts a site learns of them. */
-export function pathWarnings(context: Records, service: ServiceRecord): Diagnostic[] {
+export function pathWarnings(context: PathWarningContext, service: ServiceRecord): Diagnostic[] {
   const { id, name, domains } = service;
   if (domains === undefined) return [];
   const restricted = domains.filter((domain) => restrictionsOf(service, domain).length > 0);

@@ -18,7 +18,8 @@ import { covers } from "../../net/domain.ts";
 import type { Json } from "../../store/store.ts";
 
 const HELD = `${CERTIFICATE_PREFIX}held/`;
-const [EARLIER, EARLIER_KEY] = [`${CERTIFICATE_PREFIX}earlier/`, `${SECRET_PREFIX}earlier/`];
+const EARLIER = `${CERTIFICATE_PREFIX}earlier/`;
+const EARLIER_KEY = `${SECRET_PREFIX}earlier/`;
 const ORDER = `${CERTIFICATE_PREFIX}order/`;
 
 const held = z.looseObject({

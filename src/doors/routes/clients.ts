@@ -10,10 +10,11 @@
 // addresses that may also have requests of their own.
 import { addressBits } from "../../net/address.ts";
 import { containsPrefix, formatPrefix, type Prefix } from "../../net/prefix.ts";
+import { prefixesIn } from "../../records/private-visitors.ts";
 import type { Json } from "../../store/store.ts";
 import type { Route } from "../caddy-json.ts";
 import { UNNAMED } from "./unnamed.ts";
-import { prefixesIn, type ServiceNetwork } from "./visitors.ts";
+import type { ServiceNetwork } from "./visitors.ts";
 
 /** The trusted proxies by kind, as prefixes. */
 export interface Proxies {

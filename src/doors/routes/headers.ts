@@ -44,7 +44,8 @@ const removing = (names: readonly string[]): Json => ({ handler: "headers", requ
 /** Few requests have any of these headers, and Caddy looks for one faster than it removes one. */
 const hasAnyOf = (names: readonly string[]): Route => ({ not: [{ header: Object.fromEntries(names.map((name) => [name, null])) }] });
 
-const [PATTERNS, NAMES] = [OF_PROXIES.filter((name) => name.endsWith("*")), OF_PROXIES.filter((name) => !name.endsWith("*"))];
+const PATTERNS = OF_PROXIES.filter((name) => name.endsWith("*"));
+const NAMES = OF_PROXIES.filter((name) => !name.endsWith("*"));
 
 /** A proxy in `door.trust` passes on what it doesn't know, so it only keeps the second kind. clients.ts has read X-Forwarded-For by now. */
 export const UNFORGED: readonly Route[] = [

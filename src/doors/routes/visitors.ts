@@ -12,8 +12,6 @@ import { FROM_PROGRAM } from "./host-programs.ts";
 import { FROM_STAND_IN } from "./stand-ins.ts";
 import { hasStateFile, stateText } from "./state-files.ts";
 
-export { type LocalSubnets, prefixesIn, privateVisitors } from "../../records/private-visitors.ts";
-
 const LOOPBACK = { 4: parsePrefix("127.0.0.1/32"), 6: parsePrefix("::1/128") };
 
 /** Reports whether the words of a setting or of `from=` have a loopback address, which stands for the host's own programs. */

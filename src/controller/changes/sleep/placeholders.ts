@@ -99,7 +99,12 @@ export async function stopContainer(context: Context, sandbox: SandboxRecord, as
   const sleeper = sleeperOf(context, sandbox);
   const container = { engine: sleeper.containers!.engine, id: sleeper.containers!.idOf(sandbox), name: sandbox.name };
   const lent = portsToLend(context, sandbox).map(({ protocol, hostAddress, hostPort, port, count, isOfDocker, isDefaultAddress }) => ({
-    ...{ protocol, hostAddress, hostPort, port, count, ...(isDefaultAddress && { isDefaultAddress }) },
+    protocol,
+    hostAddress,
+    hostPort,
+    port,
+    count,
+    ...(isDefaultAddress && { isDefaultAddress }),
     ...(sandbox.ports.length > 0 && !isOfDocker && { isOfWeft: true as const }),
   }));
   const lending = lent.length === 0 ? {} : { lent, ...guardOf(context, sandbox) };

@@ -4,12 +4,12 @@ import { beforeEach, expect, it } from "vitest";
 import { DOOR_REPORTS, FEATURES, type Feature, KNOWN_PROGRAMS } from "../../../../src/cluster/features.ts";
 import { HostReports, standInsOf } from "../../../../src/doors/cluster/host-reports.ts";
 import { lenientHosts, standInRanges } from "../../../../src/doors/routes/stand-ins.ts";
-import { privateVisitors } from "../../../../src/doors/routes/visitors.ts";
 import { parseAddress } from "../../../../src/net/address.ts";
 import { parseDomains } from "../../../../src/net/domain.ts";
 import { containsAddress, parsePrefix } from "../../../../src/net/prefix.ts";
 import { standInAddress } from "../../../../src/net/stand-ins.ts";
 import { bareAddress } from "../../../../src/net/text.ts";
+import { privateVisitors } from "../../../../src/records/private-visitors.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "../../../support/sim/cluster-controllers.ts";
 

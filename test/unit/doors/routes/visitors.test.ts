@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { doorConfig } from "../../../../src/doors/routes/config.ts";
 import { credentialsOf } from "../../../../src/doors/routes/guards.ts";
-import { privateVisitors } from "../../../../src/doors/routes/visitors.ts";
+import { privateVisitors } from "../../../../src/records/private-visitors.ts";
 
 const NOTHING = { attached: [], own: [] };
 const PRIVATE = privateVisitors(["local"], NOTHING);
