@@ -49,7 +49,7 @@ beforeAll(async () => {
   lab.defer(() => void door.close());
   for (const name of ["default", "shop"]) api.put("namespaces", { metadata: { name, labels: { "kubernetes.io/metadata.name": name } } });
   const config = api.kubeconfig();
-  cluster = await clusterHosts(lab, NAMES.length, (index) => {
+  const args = (index: number): string[] => {
     for (const name of ["lists", "plugins"]) mkdirSync(join(folder, NAMES[index]!, name), { recursive: true });
     const settings = {
       config,
@@ -58,9 +58,11 @@ beforeAll(async () => {
       cniPlugins: join(folder, NAMES[index]!, "plugins"),
     };
     return Object.entries(settings).flatMap(([name, value]) => ["--set", `kubernetes.${name}=${value}`]);
-  });
-  for (const host of cluster.hosts)
-    await lab.background(host, ["python3", join(ROOT, "test/support/traffic/to-socket.py"), `127.0.0.1:${PORT}`, path]).until(/ready/);
+  };
+  // A daemon that starts before the API server answers reports that, until it has tried each kind of object again.
+  const leadToApi = (host: Host): Promise<unknown> =>
+    lab.background(host, ["python3", join(ROOT, "test/support/traffic/to-socket.py"), `127.0.0.1:${PORT}`, path]).until(/ready/);
+  cluster = await clusterHosts(lab, NAMES.length, args, () => ({}), leadToApi);
 });
 afterAll(() => lab.dispose());
 

@@ -28,12 +28,13 @@ export async function hostOnLink(lab: Lab, link: Host, index: number, name: stri
   return host;
 }
 
-/** The hosts are named a, b, c, ... */
+/** The hosts are named a, b, c, ... `prepare` runs before their daemons start. */
 export async function clusterHosts(
   lab: Lab,
   count: number,
   args: readonly string[] | ((index: number) => readonly string[]) = [],
   env: (index: number) => Readonly<Record<string, string>> = () => ({}),
+  prepare: (host: Host) => Promise<unknown> = async () => {},
 ): Promise<ClusterHosts> {
   const link = await lab.host("link");
   await link.ip("link add br0 type bridge forward_delay 0\nlink set br0 up");
@@ -43,6 +44,7 @@ export async function clusterHosts(
     const addresses = [...(IPV6 ? [] : [onLink(index)]), `fd79::${index + 1}/64`];
     hosts.push(await hostOnLink(lab, link, index, name, addresses));
   }
+  for (const host of hosts) await prepare(host);
   const daemons = await Promise.all(
     hosts.map((host, index) =>
       Daemon.start(lab, host, {
