@@ -107,6 +107,7 @@ const serviceIf =
 
 /** What this version supports. */
 export const FEATURES: readonly Feature[] = [
+  { name: "protocol-2", what: "protocol 2", userIn: () => null },
   {
     ...{ name: "routed", what: "networks with driver routed" },
     userIn: networkIf(({ driver }) => driver === "routed"),

@@ -79,7 +79,8 @@ function folderCircleIn(all: readonly Import[]): readonly string[] | undefined {
 
 // ── src ──────────────────────────────────────────────────────────────────────────────────────────────────────────────
 // Values and small tools that know nothing of the product; each room may use them.
-const LEAVES = ["base", "diagnostics", "net", "config", "system"];
+// The same goes for what only exists to work with the previous release, which is passed plain data.
+const LEAVES = ["base", "diagnostics", "net", "config", "system", "previous-release"];
 
 const SRC_ROOMS: Record<string, readonly string[]> = {
   // argv, exit codes; the composition root, the only place that constructs and orders subsystems.
