@@ -15,13 +15,13 @@ const network = z.object({
   /** Whether it was created for this Docker network, and is removed with it. */
   isOwn: z.boolean(),
   /** The name that users gave it: another network with this name may replace it. Empty: none may. */
-  name: z.string().default(""),
+  name: z.string(),
   /** Whether Docker has removed its network. The Weft network is removed as soon as no sandbox is on it. */
-  isRemoved: z.boolean().default(false),
+  isRemoved: z.boolean(),
   /** Whether it has `weft.gateway=true` or an allowlist, so that all its endpoints have the path "gateway". */
-  hasGateway: z.boolean().default(false),
-  /** Whether containers use the router of a macvlan network as their gateway. Absent: an earlier version has created it, so they don't. */
-  leavesByLan: z.boolean().exactOptional(),
+  hasGateway: z.boolean(),
+  /** Whether containers use the router of a macvlan network as their gateway. Null: they don't, although no user chose that. */
+  leavesByLan: z.boolean().nullable(),
   /** Those of its pools that Docker got before Weft knew the network. */
   pools: z.array(openPool).exactOptional(),
   /** Set if it leads to its project's overlay (claimed-networks.ts): its `driver_opts`, and after the first claim its names and id. */
@@ -36,11 +36,11 @@ const network = z.object({
   whyBridge: z.string().exactOptional(),
   /** Of an overlay that was created for it: Docker's gateway addresses, which this host takes. */
   gateways: z.array(z.string()).exactOptional(),
-  /** Whether Docker treats it as internal, whatever the Weft network is. Absent: an earlier version has created it. */
-  isInternal: z.boolean().exactOptional(),
+  /** Whether Docker treats it as internal, whatever the Weft network is. Null: unknown. */
+  isInternal: z.boolean().nullable(),
   /** Set if Docker's `default-network-opts` would have given a bridge network IPv6. */
   lacksIpv6: z.literal(true).exactOptional(),
-  /** Whether its Weft network has got Docker's name (network-names.ts). Absent: an earlier version has created it, so it hasn't. */
+  /** Whether its Weft network has got Docker's name (network-names.ts). Absent: it needs none, as a swarm's. */
   isNamed: z.boolean().exactOptional(),
   /** Until it is named: Docker's request as JSON, from which a bridge, or a network with the lists of its labels, can be made instead. */
   request: z.string().exactOptional(),
@@ -63,11 +63,11 @@ const endpoint = z.object({
   ipv6: z.string(),
   mac: z.string(),
   /** In the container; empty: Docker chooses it. */
-  interfaceName: z.string().default(""),
+  interfaceName: z.string(),
   /** The namespace of the container that has it; null: none does. */
   joined: z.string().nullable(),
   /** The signal that Docker uses to stop the container; null: Docker's API hasn't described it yet (gateway/phases.ts). */
-  stopSignal: z.string().nullable().default(null),
+  stopSignal: z.string().nullable(),
   /** The option `weft.egress-address`. */
   egressAddress: z.string().exactOptional(),
   /** The options `weft.egress` and `weft.ingress`. */
@@ -76,7 +76,7 @@ const endpoint = z.object({
   awaitsLists: z.literal(true).exactOptional(),
   /** Set if the container publishes ports that this network can't open. */
   hasIdlePorts: z.literal(true).exactOptional(),
-  /** See gateway/path.ts. Absent: its network is internal or on a LAN, or an earlier version has connected it. */
+  /** See gateway/path.ts. Absent: Weft has chosen none, as on a network that is internal or on a LAN. */
   path: z.enum(["stub", "gateway", "shared"]).exactOptional(),
   /** Why it doesn't have the path that users expect. */
   whyPath: z.string().exactOptional(),
@@ -160,8 +160,8 @@ const predecessor = z.object({
   /** `weft project convert` or `apply` is replacing it. */
   isReplaced: z.boolean().exactOptional(),
 });
-/** By the id of a Weft network of which Docker has released addresses. Only earlier versions read `groups`. */
-const released = z.object({ groups: z.unknown() });
+/** By the id of a Weft network of which Docker has released addresses. */
+const released = z.object({});
 /** If there are more, the oldest are forgotten. */
 const CHOSEN_MAX = 1000;
 const REMOVED_LISTS_MAX = 1000;
@@ -390,7 +390,7 @@ export class DockerRecords {
 
   /** Notes that Docker has released an address of this Weft network. */
   async noteUsed(network: string): Promise<void> {
-    if (!this.#tables["released/"].has(network)) await this.#setAtOnce("released/", network, { groups: [] });
+    if (!this.#tables["released/"].has(network)) await this.#setAtOnce("released/", network, {});
   }
 
   /**

@@ -92,7 +92,7 @@ export function networkWarnings({ host, records, networkName }: Known): Diagnost
       warnings.push(
         ignored`Docker's network ${name} has no IPv6, because Docker ignores enable_ipv6 as a driver option, and applies enable_ipv6 in its default-network-opts only to its own bridges: ${remedy`recreate the network with ${option("ipv6")}. ${subnetForIpv6(id)}`}`,
       );
-    const own = leavesByLan === undefined ? networkOf(host, network) : undefined;
+    const own = leavesByLan === null ? networkOf(host, network) : undefined;
     if (own?.driver === "macvlan" && !own.internal)
       warnings.push(
         outdated`containers on Docker's network ${name} send their egress through this host, bypassing their VLAN and its router: ${remedy`${recreateNetwork(name)}; to keep their published ports for clients outside its subnet, add ${DOCKERS_BRIDGE}`}`,

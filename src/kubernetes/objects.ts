@@ -50,7 +50,7 @@ export interface PodObject {
   readonly isOnHostNetwork: boolean;
   /** Its programs have ended for good, and other pods may get its addresses. */
   readonly hasEnded: boolean;
-  /** Set if none of its containers has NET_ADMIN. Earlier versions didn't store this. */
+  /** Set if none of its containers has NET_ADMIN. */
   readonly lacksNetAdmin?: true;
   /** Only named ports. */
   readonly ports: readonly NamedPort[];
@@ -96,13 +96,6 @@ export interface Kinds {
 
 export type Kind = keyof Kinds;
 export const KINDS: readonly Kind[] = ["nodes", "namespaces", "pods", "policies", "services", "slices"];
-
-/** Fields missing in objects that an earlier version stored. */
-export const ADDED: { readonly [K in Kind]?: Partial<Kinds[K]> } = {
-  nodes: { createdAt: "" },
-  pods: { createdAt: "" },
-  services: { balancers: [] },
-};
 
 /** By name, or by "namespace/name" for objects in namespaces. */
 export type KubernetesObjects = { readonly [K in Kind]: ReadonlyMap<string, Kinds[K]> };

@@ -2,7 +2,7 @@
 import type { Timers } from "../base/clock.ts";
 import { type Job, job } from "../base/jobs.ts";
 import type { Json, Store } from "../store/store.ts";
-import { ADDED, KINDS, type Kind, type Kinds } from "./objects.ts";
+import { KINDS, type Kind, type Kinds } from "./objects.ts";
 
 /** Changes within this time are written to the disk together. */
 const PAUSE_MS = 2000;
@@ -23,7 +23,7 @@ export class StoredObjects {
     const { entries, damaged } = await this.#store.survey("");
     for (const { key, value } of entries) {
       const kind = KINDS.find((one) => key.startsWith(`${one}/`));
-      if (kind !== undefined) found(kind, key.slice(kind.length + 1), { ...ADDED[kind], ...(value as object) } as Kinds[typeof kind]);
+      if (kind !== undefined) found(kind, key.slice(kind.length + 1), value as unknown as Kinds[typeof kind]);
     }
     for (const { key } of damaged) {
       const [kind, namespace = "", name = ""] = key.split("/");

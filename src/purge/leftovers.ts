@@ -7,7 +7,6 @@ import { join } from "node:path";
 import type { LinkInfo } from "../ports/native.ts";
 import { isDoor } from "../records/doors.ts";
 import type { ProgramRecord, SandboxRecord } from "../records/records.ts";
-import { readStack, type StoredStack } from "../records/stack.ts";
 import { CLUSTER_ROWS_PREFIX, CLUSTER_SELF_KEY, ENDPOINT_PREFIX, NETWORK_PREFIX, SANDBOX_PREFIX } from "../store/keys.ts";
 import { LMDB_OPTIONS, openLmdbStore, STORE_FILE } from "../store/lmdb.ts";
 import { probeLmdb } from "../store/lmdb-probe.ts";
@@ -79,7 +78,7 @@ export async function findLeftovers(stateDir: string, links: readonly LinkInfo[]
       }
       const sandboxes = await records(SANDBOX_PREFIX);
       const foreign = sandboxes
-        .filter((sandbox) => readStack({ joinedTo: null, ...sandbox } as unknown as StoredStack).kind === "given")
+        .filter(({ stack }) => (stack as Loose | undefined)?.kind === "given")
         .map(({ id, namespacePath }) => ({
           namespacePath: String(namespacePath),
           interfaceNames: endpoints

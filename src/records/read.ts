@@ -1,8 +1,8 @@
 // Reads stored records and validates them against a schema. Damaged records are then set aside (controller/state/set-aside.ts) and never
 // reach the engine.
 //
-// Unknown fields are dropped, except for those of networks and services, which are also rows of a cluster. Missing ones are refused. Fields
-// that were added to store format 1 later have a default, which gives records of earlier versions their old meaning.
+// Unknown fields are dropped, except for those of networks and services, which are also rows of a cluster. Missing ones are refused, so
+// a new field is optional, or a migration adds it (src/store/migrations).
 import { isAbsolute } from "node:path";
 import { z } from "zod";
 import { type Family, tryParseAddress } from "../net/address.ts";
@@ -20,8 +20,7 @@ import {
   type ServiceRecord,
   SLEEP_MODES,
 } from "./records.ts";
-import { ROLES, roleOf } from "./roles.ts";
-import { readStack, storedStack } from "./stack.ts";
+import { ROLES } from "./roles.ts";
 
 /** The greatest weight of a service's member. The engine has 16 bits for it. */
 export const WEIGHT_MAX = 65535;
@@ -87,23 +86,23 @@ export const policy = row({
 
 export const readPolicies = (value: unknown): PolicyRecord[] => readBy(z.array(policy), value);
 
-const storedNetwork = row({
+const network = row({
   id,
   name: z.string().min(1),
   createdAt: z.string(),
-  role: z.enum(ROLES).optional(),
+  role: z.enum(ROLES),
   driver: z.string(),
   scope: z.enum(["local", "global"]),
-  cluster: z.boolean().default(false),
+  cluster: z.boolean(),
   enableIpv4: z.boolean(),
   enableIpv6: z.boolean(),
   internal: z.boolean(),
   attachable: z.boolean(),
-  ingress: z.boolean().default(false),
+  ingress: z.boolean(),
   isAutomatic: z.boolean().exactOptional(),
   isIdle: z.literal(true).exactOptional(),
-  configOnly: z.boolean().default(false),
-  configFrom: z.string().nullable().default(null),
+  configOnly: z.boolean(),
+  configFrom: z.string().nullable(),
   ipamDriver: z.string(),
   ipamOptions: texts,
   ipam: z.array(ipamConfig),
@@ -116,11 +115,7 @@ const storedNetwork = row({
   composeName: z.string().exactOptional(),
   project: z.string().exactOptional(),
   lease: id.exactOptional(),
-});
-const network = storedNetwork.transform((stored) => ({
-  ...stored,
-  role: stored.role ?? roleOf(stored),
-})) satisfies z.ZodType<NetworkRecord>;
+}) satisfies z.ZodType<NetworkRecord>;
 
 const endpoint = z.object({
   id,
@@ -130,16 +125,14 @@ const endpoint = z.object({
   mac: mac.nullable(),
   ipv4: interfaceAddress.nullable(),
   ipv6: interfaceAddress.nullable(),
-  requested: z
-    .object({ ipv4: address.nullable(), ipv6: address.nullable(), linkLocal: z.array(address) })
-    .default({ ipv4: null, ipv6: null, linkLocal: [] }),
+  requested: z.object({ ipv4: address.nullable(), ipv6: address.nullable(), linkLocal: z.array(address) }),
   aliases: z.array(z.string()),
-  links: z.array(z.object({ target: z.string(), alias: z.string() })).default([]),
+  links: z.array(z.object({ target: z.string(), alias: z.string() })),
   interfaceName: z.string().nullable(),
-  gwPriority: z.number().int().default(0),
-  driverOptions: texts.default({}),
+  gwPriority: z.number().int(),
+  driverOptions: texts,
   driverState: z.record(z.string(), z.unknown()),
-  service: z.object({ id, entrance: z.boolean() }).nullable().default(null),
+  service: z.object({ id, entrance: z.boolean() }).nullable(),
   guest: z.object({ hostName: z.string(), isMoved: z.boolean(), rank: z.int().min(0).exactOptional() }).exactOptional(),
   addedAlias: z.string().exactOptional(),
   cniNetwork: z.string().exactOptional(),
@@ -182,34 +175,32 @@ const exposedPorts = z.object({ protocol, ports: z.object({ first: port, last: p
 
 export const processId = z.object({ pid: z.number().int().min(1), start: z.number().int().min(0) });
 
-const storedSandbox = z.object({
+const stack = z.discriminatedUnion("kind", [
+  z.object({ kind: z.enum(["own", "given", "host"]) }),
+  z.object({ kind: z.literal("shared"), with: id }),
+]);
+
+const sandbox = z.object({
   id,
   name: z.string().min(1),
   createdAt: z.string(),
   hostname: z.string(),
   namespacePath: absolutePath,
-  ownsNamespace: z.boolean(),
-  joinedTo: id.nullable().default(null),
+  stack,
   labels: texts,
   removeOnExit: z.boolean(),
   lease: id.exactOptional(),
-  dns: z
-    .object({ servers: z.array(address), search: z.array(z.string()), options: z.array(z.string()) })
-    .default({ servers: [], search: [], options: [] }),
-  ports: publishedPorts.default([]),
-  exposed: z.array(exposedPorts).default([]),
+  dns: z.object({ servers: z.array(address), search: z.array(z.string()), options: z.array(z.string()) }),
+  ports: publishedPorts,
+  exposed: z.array(exposedPorts),
   program: z
     .object({ argv: z.array(z.string()), startedAt: z.string(), process: processId.nullable(), supervisor: processId.nullable() })
-    .nullable()
-    .default(null),
-  extraHosts: z.array(z.object({ name: z.string(), address: z.string() })).default([]),
-  sysctls: texts.default({}),
-  domainname: z.string().default(""),
-  environment: z.array(z.string()).default([]),
-  service: z
-    .object({ id, weight: z.number().int().min(0).max(WEIGHT_MAX), draining: z.boolean() })
-    .nullable()
-    .default(null),
+    .nullable(),
+  extraHosts: z.array(z.object({ name: z.string(), address: z.string() })),
+  sysctls: texts,
+  domainname: z.string(),
+  environment: z.array(z.string()),
+  service: z.object({ id, weight: z.number().int().min(0).max(WEIGHT_MAX), draining: z.boolean() }).nullable(),
   engine: z.enum(ENGINES).exactOptional(),
   doubtful: z.object({ labels: texts, names: z.array(z.string()) }).exactOptional(),
   containerCreatedAt: z.string().exactOptional(),
@@ -257,11 +248,7 @@ const storedSandbox = z.object({
   foreignPorts: publishedPorts.exactOptional(),
   stubAddress: address.exactOptional(),
   leavesLikeDocker: z.literal(true).exactOptional(),
-});
-const sandbox = storedSandbox.transform(({ ownsNamespace, joinedTo, ...rest }) => ({
-  ...rest,
-  stack: readStack({ namespacePath: rest.namespacePath, ownsNamespace, joinedTo }),
-})) satisfies z.ZodType<SandboxRecord>;
+}) satisfies z.ZodType<SandboxRecord>;
 
 const peer = z.object({
   address,
@@ -285,11 +272,11 @@ const service = row({
   id,
   name: z.string().min(1),
   createdAt: z.string(),
-  cluster: z.boolean().default(false),
+  cluster: z.boolean(),
   labels: texts,
   mode: z.enum(["vip", "dnsrr"]),
   affinity: z.boolean(),
-  prefersNear: z.boolean().default(false),
+  prefersNear: z.boolean(),
   aliases: z.array(z.string()),
   health: z
     .object({
@@ -320,13 +307,6 @@ const service = row({
 const SCHEMAS = { network, endpoint, sandbox, peer, service } as const;
 export type RecordKind = keyof typeof SCHEMAS;
 type RecordOf<K extends RecordKind> = z.infer<(typeof SCHEMAS)[K]>;
-
-/** The record in store format 1, as `readRecord` reads it. */
-export function storedForm(record: NetworkRecord | EndpointRecord | SandboxRecord | PeerRecord | ServiceRecord): object {
-  if (!("stack" in record)) return record;
-  const { stack, ...rest } = record;
-  return { ...rest, ...storedStack(stack) };
-}
 
 /** Parsed records by their stored values. Each commit's values are read twice: for the leases and for the state. */
 const parsed = new WeakMap<object, unknown>();

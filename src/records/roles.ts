@@ -45,7 +45,7 @@ const RESERVED: ReadonlyMap<string, NetworkRole> = new Map([
   [EGRESS_NETWORK, "egress"],
 ]);
 
-/** The role that a network gets when it is created. Records of store format 1 without a role are read the same way. */
+/** The role that a network gets when it is created. */
 export function roleOf({ name, ingress }: Pick<NetworkRecord, "name" | "ingress">): NetworkRole {
   return RESERVED.get(name) ?? (ingress ? "ingress" : "user");
 }

@@ -40,13 +40,16 @@ export const espAddressKey = (address: string): string => `esp/address/${address
 /** Whether a pair of a cluster makes handshakes. It remains too, because the pair mustn't come back with seeded keys. */
 export const espChoiceKey = (address: string): string => `esp/choice/${address}`;
 /** How far a manual key was used, by the key's fingerprint. It remains for the same reason. */
-export const espHandKey = (fingerprint: string): string => `esp/hand/${fingerprint}`;
+export const espHandKey = (fingerprint: string): string => `${ESP_HAND_PREFIX}${fingerprint}`;
+export const ESP_HAND_PREFIX = "esp/hand/";
 /** The SPI with which one host sends to another through this relay. */
 export const RELAY_PREFIX = "relay/";
 export const relayKey = (sender: string, receiver: string): string => `${RELAY_PREFIX}${sender}/${receiver}`;
 
 /** This host's identity in its cluster. */
 export const CLUSTER_SELF_KEY = "cluster/self";
+/** Its private keys. */
+export const CLUSTER_SECRETS_KEY = "secret/cluster";
 /** Hosts of the cluster that have keys: by address, the public key that their keys were derived from. */
 export const CLUSTER_PEER_PREFIX = "cluster/peer/";
 export const clusterPeerKey = (address: string): string => `${CLUSTER_PEER_PREFIX}${address}`;

@@ -7,26 +7,25 @@
 // is reopened for writing when that becomes possible.
 import { accessSync, closeSync, constants, existsSync, fsyncSync, openSync, rmSync, type Stats, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import { crc32 } from "node:zlib";
 import { open, type RootDatabase } from "lmdb";
 import { orNull, unavailable, WeftError } from "../base/errors.ts";
 import type { Phrase } from "../base/phrase.ts";
 import { freeBytes } from "../base/reserve.ts";
 import { restrictToOwner } from "../system/folders.ts";
+import { deleteCopy, FILE_MODE, keepCopy, replacesSecret } from "./lmdb-copy.ts";
 import { corrupt, hostFailure, lmdbFailure } from "./lmdb-failures.ts";
+import { migrateTexts, type PendingMigration } from "./lmdb-migration.ts";
 import { LMDB_OPTIONS } from "./lmdb-probe.ts";
+import { decode, encode, revisionOf } from "./lmdb-record.ts";
 import { refill, reservedBytes, tryReserve } from "./lmdb-reserve.ts";
+import { FIRST_FORMAT, FORMAT } from "./migrations/index.ts";
 import type { CommitResult, DamagedEntry, Entry, Json, Survey, Transaction } from "./store.ts";
 
-const FORMAT_VERSION = 1;
 /** Sorts before all other keys and is never returned. Its revision is the store's revision. */
 const HEADER_KEY = " header";
 
 /** With less free space than this on the disk and in the reserve, only deletions are accepted. They may need some space themselves. */
 const SPARE_BYTES = 256 * 1024;
-
-/** The file contains secrets of peers. */
-const FILE_MODE = 0o600;
 
 /** After this many failures in a row, although the small file could be written, LMDB isn't used for REST_MS. */
 const FAILURES_MAX = 8;
@@ -50,6 +49,15 @@ export interface SurveySince {
   readonly survey: Survey;
 }
 
+export interface FileOptions {
+  /** The initial size of the map, which can grow. */
+  readonly mapBytes?: number;
+  /** Another process writes the file, and this one only reads it. */
+  readonly isShared?: boolean;
+  /** Entries are read and written as they are, without a migration. */
+  readonly keepsFormat?: boolean;
+}
+
 export class LmdbFile {
   readonly #path: string;
   readonly #mapBytes: number | undefined;
@@ -58,6 +66,10 @@ export class LmdbFile {
   /** Identifies the file that was opened. */
   #file: Pick<Stats, "dev" | "ino">;
   #revision = 0;
+  /** What changes are written in. */
+  #format = FORMAT;
+  /** Null: the file has today's format. */
+  #migration: PendingMigration | null = null;
   /** Why nothing can be written; null if writes are possible, as far as is known. */
   #lastError: WeftError | null = null;
   /** Whether the disk was full at the last check. */
@@ -65,14 +77,14 @@ export class LmdbFile {
   #failures = 0;
   #restsUntilMs = 0;
 
-  /** Throws the errors of openLmdbStore. `isShared`: another process writes the file, and this one only reads it. */
-  constructor(path: string, mapBytes?: number, isShared = false) {
+  /** Throws the errors of openLmdbStore. */
+  constructor(path: string, { mapBytes, isShared = false, keepsFormat = false }: FileOptions = {}) {
     this.#path = path;
     this.#mapBytes = mapBytes;
     this.#db = isShared ? open<string, string>({ path, ...LMDB_OPTIONS, readOnly: true }) : this.#open();
     this.#file = statSync(path);
     try {
-      this.#readHeader();
+      this.#readHeader(keepsFormat);
     } catch (error) {
       void this.#db.close();
       throw error;
@@ -81,6 +93,11 @@ export class LmdbFile {
 
   get revision(): number {
     return this.#revision;
+  }
+
+  /** Whether the file still has an earlier format. */
+  get isOutdated(): boolean {
+    return this.#migration !== null;
   }
 
   /** Why changes can't be stored; null if they can. */
@@ -111,7 +128,7 @@ export class LmdbFile {
     }
   }
 
-  #readHeader(): void {
+  #readHeader(keepsFormat: boolean): void {
     const header = this.get(HEADER_KEY);
     if (header === null) {
       if (this.#db.getKeysCount({ limit: 1 }) > 0) throw corrupt(this.#path, "it has records but no header");
@@ -123,18 +140,32 @@ export class LmdbFile {
       return;
     }
     const version = (header.value as { version?: unknown } | null)?.version;
-    if (version !== FORMAT_VERSION) {
+    if (typeof version !== "number" || version < FIRST_FORMAT || version > FORMAT) {
       throw unavailable(
-        `the store ${this.#path} has format version ${JSON.stringify(version)}, but this version of Weft only reads ${FORMAT_VERSION}: run the version that wrote it, or move the file away to start without networks`,
+        `the store ${this.#path} has format version ${JSON.stringify(version)}, but this version of Weft only reads up to ${FORMAT}: install the version that wrote it. To go back from that, run its \`weft daemon --rollback\` first`,
       );
     }
     this.#revision = header.revision;
+    if (keepsFormat) this.#format = version;
+    else if (version < FORMAT) this.#migration = migrateTexts(new Map(this.#texts("")), version, header.revision);
+  }
+
+  #text(key: string): string | undefined {
+    return this.#migration === null ? this.#db.get(key) : this.#migration.texts.get(key);
+  }
+
+  *#texts(prefix: string): Generator<[key: string, text: string]> {
+    if (this.#migration !== null) return yield* [...this.#migration.texts].filter(([key]) => key.startsWith(prefix));
+    for (const { key, value } of this.#db.getRange(prefix === "" ? {} : { start: prefix })) {
+      if (!key.startsWith(prefix)) break;
+      if (key !== HEADER_KEY) yield [key, value];
+    }
   }
 
   get(key: string): Entry | null {
     let text: string | undefined;
     try {
-      text = this.#db.get(key);
+      text = this.#text(key);
     } catch (error) {
       throw lmdbFailure(this.#path, "read", error);
     }
@@ -147,11 +178,9 @@ export class LmdbFile {
   survey(prefix: string): Survey {
     const entries: Entry[] = [];
     const damaged: DamagedEntry[] = [];
-    for (const { key, value } of this.#db.getRange(prefix === "" ? {} : { start: prefix })) {
-      if (!key.startsWith(prefix)) break;
-      if (key === HEADER_KEY) continue;
-      const record = decode(value);
-      if (record === null) damaged.push({ key, text: value });
+    for (const [key, text] of this.#texts(prefix)) {
+      const record = decode(text);
+      if (record === null) damaged.push({ key, text });
       else entries.push({ key, ...record });
     }
     return { entries, damaged };
@@ -166,15 +195,20 @@ export class LmdbFile {
 
   /** Writes all transactions in a single LMDB transaction. A conflict affects only its own transaction; a failed write throws for all. */
   commit(transactions: readonly TextTransaction[]): Outcome[] {
-    const before = this.#revision;
+    const [before, migration] = [this.#revision, this.#migration];
+    const migrated = migration?.changed.map((key) => ({ key, json: migration.texts.get(key) ?? "" })) ?? [];
+    const written = [...migrated, ...transactions.flatMap(({ puts }) => puts)];
     // Pages may be half empty.
-    this.#requireDisk(transactions.flatMap(({ puts }) => puts).reduce((sum, { key, json }) => sum + 2 * (key.length + json.length), 0));
+    this.#requireDisk(written.reduce((sum, { key, json }) => sum + 2 * (key.length + json.length), 0));
     try {
+      if (migration !== null) keepCopy(this.#path, this.#usedBytes());
       const outcomes = this.#db.transactionSync(() => {
+        if (migration !== null) this.#storeMigration(migration);
         const done = transactions.map((transaction) => this.#apply(transaction));
         if (this.#revision !== before) this.#writeHeader();
         return done;
       });
+      this.#migration = null;
       this.#failures = 0;
       this.#refill();
       return outcomes;
@@ -233,10 +267,21 @@ export class LmdbFile {
   }
 
   /** Call this within an LMDB transaction. */
+  #storeMigration({ changed, texts }: PendingMigration): void {
+    for (const key of changed) {
+      const text = texts.get(key);
+      if (text === undefined) this.#db.removeSync(key);
+      else this.#db.putSync(key, text);
+    }
+    this.#writeHeader();
+  }
+
+  /** Call this within an LMDB transaction. */
   #apply({ checks = [], deletes = [], puts }: TextTransaction): Outcome {
     for (const check of checks) {
-      if (this.#revisionOf(check.key) !== check.revision) return { result: { committed: false, conflict: check.key }, deleted: [] };
+      if (revisionOf(this.#db.get(check.key)) !== check.revision) return { result: { committed: false, conflict: check.key }, deleted: [] };
     }
+    if (this.#replacesSecret({ deletes, puts })) deleteCopy(this.#path);
     const revision = this.#revision + 1;
     const deleted = deletes.filter((key) => this.#db.removeSync(key));
     for (const { key, json } of puts) this.#db.putSync(key, encode(revision, json));
@@ -244,14 +289,14 @@ export class LmdbFile {
     return { result: { committed: true, revision: this.#revision }, deleted };
   }
 
-  /** A damaged entry has revision 0, like a missing one, so it can be deleted and replaced. */
-  #revisionOf(key: string): number {
-    const text = this.#db.get(key);
-    return text === undefined || !isWhole(text) ? 0 : Number.parseInt(text.slice(CHECKSUM_LENGTH + 1), 10);
+  #replacesSecret({ deletes = [], puts }: TextTransaction): boolean {
+    const stored = (key: string): Json | undefined => decode(this.#db.get(key) ?? "")?.value;
+    if (deletes.some((key) => replacesSecret(stored, key, () => undefined))) return true;
+    return puts.some(({ key, json }) => replacesSecret(stored, key, () => JSON.parse(json) as Json));
   }
 
   #writeHeader(): void {
-    this.#db.putSync(HEADER_KEY, encode(this.#revision, JSON.stringify({ version: FORMAT_VERSION })));
+    this.#db.putSync(HEADER_KEY, encode(this.#revision, JSON.stringify({ version: this.#format })));
   }
 
   /** Throws if the file was deleted or moved away. It could still be written, but the next daemon wouldn't find it. */
@@ -273,32 +318,5 @@ export class LmdbFile {
 
   close(): Promise<void> {
     return this.#db.close();
-  }
-}
-
-// ── records ──
-//
-// A record is a text: the CRC-32 of the rest, the revision, and the JSON. LMDB has no checksums. Without ours, a corrupted page from the
-// disk could give a network another subnet.
-
-export function encode(revision: number, json: string): string {
-  const body = `${revision} ${json}`;
-  return `${checksum(body)} ${body}`;
-}
-
-const checksum = (text: string): string => crc32(text).toString(16).padStart(8, "0");
-
-const CHECKSUM_LENGTH = 8;
-
-const isWhole = (text: string): boolean => checksum(text.slice(CHECKSUM_LENGTH + 1)) === text.slice(0, CHECKSUM_LENGTH);
-
-/** Returns null if the record is damaged. */
-export function decode(text: string): { readonly revision: number; readonly value: Json } | null {
-  const match = /^([0-9a-f]{8}) (\d+) (.*)$/s.exec(text);
-  if (match === null || !isWhole(text)) return null;
-  try {
-    return { revision: Number(match[2]), value: JSON.parse(match[3]!) as Json };
-  } catch {
-    return null;
   }
 }

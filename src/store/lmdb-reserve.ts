@@ -1,5 +1,5 @@
 // Lets the store be written while its disk is full. The file is longer than the pages that LMDB uses, so new pages go into blocks that it
-// already has. LMDB doesn't mind the length, and neither do earlier versions of Weft.
+// already has. LMDB doesn't mind the length.
 //
 // A file system that copies on write, such as btrfs or ZFS, may need new blocks all the same. A trial write finds that out.
 import { randomBytes } from "node:crypto";

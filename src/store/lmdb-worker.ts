@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { parentPort } from "node:worker_threads";
 import { type ErrorCode, WeftError } from "../base/errors.ts";
 import type { Phrase } from "../base/phrase.ts";
-import { LmdbFile, type Outcome, type SurveySince, type TextTransaction } from "./lmdb-file.ts";
+import { type FileOptions, LmdbFile, type Outcome, type SurveySince, type TextTransaction } from "./lmdb-file.ts";
 import type { Entry, Survey } from "./store.ts";
 
 /** How often it checks whether the disk can be written. */
@@ -13,7 +13,7 @@ const CHECK_MS = 5000;
 
 export type StoreRequest =
   | { readonly kind: "readAhead"; readonly path: string }
-  | { readonly kind: "open"; readonly path: string; readonly mapBytes: number | undefined }
+  | { readonly kind: "open"; readonly path: string; readonly options: FileOptions }
   | { readonly kind: "surveySince"; readonly revision: number }
   | { readonly kind: "get"; readonly key: string }
   | { readonly kind: "survey"; readonly prefix: string }
@@ -46,15 +46,17 @@ const diskState = (): Pick<StoreReply, "lastError" | "isFull"> => ({ lastError: 
 
 async function answer(request: StoreRequest): Promise<StoreReplies[keyof StoreReplies]> {
   if (request.kind === "readAhead") {
-    const shared = new LmdbFile(request.path, undefined, true);
+    const shared = new LmdbFile(request.path, { isShared: true });
     try {
+      // What a migration makes of an entry may depend on others, which the running daemon can still change.
+      if (shared.isOutdated) return { revision: 0, survey: { entries: [], damaged: [] } };
       return { revision: shared.revision, survey: shared.survey("") };
     } finally {
       await shared.close();
     }
   }
   if (request.kind === "open") {
-    file = new LmdbFile(request.path, request.mapBytes);
+    file = new LmdbFile(request.path, request.options);
     return undefined;
   }
   if (request.kind === "get") return file!.get(request.key);

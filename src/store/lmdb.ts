@@ -11,7 +11,7 @@ import { unavailable, WeftError } from "../base/errors.ts";
 import { STORE_WORKER_PATH } from "../base/paths.ts";
 import { type Diagnostic, diagnostic, type Phrase, remedy } from "../diagnostics/diagnostic.ts";
 import { corrupt, hostFailure } from "./lmdb-failures.ts";
-import type { Outcome, TextTransaction } from "./lmdb-file.ts";
+import type { FileOptions, Outcome, TextTransaction } from "./lmdb-file.ts";
 import { inTurn, requireLocks } from "./lmdb-locks.ts";
 import { LMDB_OPTIONS, probeLmdb } from "./lmdb-probe.ts";
 import type { StoreReplies, StoreReply, StoreRequest } from "./lmdb-worker.ts";
@@ -46,9 +46,7 @@ export async function readAhead(path: string): Promise<StoreAhead | null> {
   }
 }
 
-interface OpenOptions {
-  /** The initial size of the map, which can grow. */
-  readonly mapBytes?: number;
+interface OpenOptions extends Omit<FileOptions, "isShared"> {
   readonly ahead?: StoreAhead | null;
 }
 
@@ -56,12 +54,11 @@ interface OpenOptions {
  * Opens the store or creates it. Throws DATA_LOSS if the file is damaged, and RESOURCE_EXHAUSTED, FORBIDDEN or UNAVAILABLE if the host
  * prevents it. On a read-only file system, the store opens but refuses changes.
  */
-export async function openLmdbStore(path: string, options: OpenOptions = {}): Promise<Store> {
+export async function openLmdbStore(path: string, { ahead = null, ...options }: OpenOptions = {}): Promise<Store> {
   const found = existsSync(path);
   if (found && statSync(path).isDirectory()) throw hostFailure(path, "open", "EISDIR", "is a directory");
   // LMDB writes both files when it creates a store, so if only this one is empty, something else emptied it.
   if (found && statSync(path).size === 0 && existsSync(`${path}-lock`)) throw corrupt(path, "it is empty");
-  const ahead = options.ahead ?? null;
   const thread = ahead?.thread ?? new StoreThread(path); // it starts while the file is checked
   try {
     await requireLocks(path);
@@ -69,7 +66,7 @@ export async function openLmdbStore(path: string, options: OpenOptions = {}): Pr
       const damage = await probeLmdb(path, LMDB_OPTIONS);
       if (damage !== null) throw corrupt(path, damage);
     }
-    await thread.ask({ kind: "open", path, mapBytes: options.mapBytes });
+    await thread.ask({ kind: "open", path, options });
     return new LmdbStore(path, thread, ahead);
   } catch (error) {
     await thread.end().catch(() => {});

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { open } from "lmdb";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { LMDB_OPTIONS } from "../../src/store/lmdb.ts";
-import { encode } from "../../src/store/lmdb-file.ts";
+import { encode } from "../../src/store/lmdb-record.ts";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab, namespaceMounts } from "../support/hosts.ts";
 

@@ -5,14 +5,14 @@
 
 import { WeftError } from "../../base/errors.ts";
 import { endpointLeases, networkLeases } from "../../ipam/leases.ts";
-import { readRecord, storedForm } from "../../records/read.ts";
+import { readRecord } from "../../records/read.ts";
 import type { EndpointRecord, Id } from "../../records/records.ts";
 import { ENDPOINT_PREFIX, IPAM_PREFIX, NETWORK_PREFIX } from "../../store/keys.ts";
 import type { Json, Put } from "../../store/store.ts";
 import type { Context } from "./context.ts";
 import { formerNameChanges, namesLostBy } from "./former-names.ts";
 import { keptKey } from "./leases.ts";
-import type { State } from "./state.ts";
+import type { State, StoredRecord } from "./state.ts";
 
 /** Restores what a commit has changed in the store. */
 export type Revert = () => Promise<unknown>;
@@ -97,7 +97,7 @@ export async function withdrawThenCommit({ records }: Pick<Context, "records">, 
   }
 }
 
-export const put = (key: string, record: Parameters<typeof storedForm>[0]): Put => ({ key, value: storedForm(record) as Json });
+export const put = (key: string, record: NonNullable<StoredRecord>): Put => ({ key, value: record as unknown as Json });
 
 /**
  * Writes to the store, unless one of the entries has changed since it was read. Deleting a network or sandbox also deletes its endpoints

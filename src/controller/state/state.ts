@@ -7,7 +7,7 @@ import { nextGeneration } from "../../base/generation.ts";
 import type { Drivers } from "../../drivers/driver.ts";
 import { loginsOf } from "../../records/domains.ts";
 import { FORMER_NAME_PREFIX, FormerNames } from "../../records/former-names.ts";
-import { parseRecordAhead, type RecordKind, readBy, readRecord, storedForm } from "../../records/read.ts";
+import { parseRecordAhead, type RecordKind, readBy, readRecord } from "../../records/read.ts";
 import type { EndpointRecord, Id, NetworkRecord, PeerRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import {
   CLUSTER_PEER_PREFIX,
@@ -112,7 +112,7 @@ export class State {
   /** Sets an object aside. Its record stays in the store. */
   leaveOut(key: string, record: NetworkRecord | SandboxRecord | EndpointRecord | ServiceRecord, reason: string | null): void {
     this.#applyOne(key, null);
-    this.setAside.add(key, JSON.stringify(storedForm(record)), reason);
+    this.setAside.add(key, JSON.stringify(record), reason);
   }
 
   /** 0: the entry doesn't exist. */

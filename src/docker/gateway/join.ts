@@ -123,7 +123,7 @@ async function pathOf(plugin: Plugin, request: Request, found: StoredContainer |
   if (container instanceof Error) {
     const whyPath = `Weft can't read Docker's files (${container.message})`;
     // The Docker network may be internal.
-    if (record.isInternal === undefined && !record.isOwn) return { path: "shared", whyPath };
+    if (record.isInternal === null && !record.isOwn) return { path: "shared", whyPath };
     return { path: "gateway", ...(published.length > 0 && { whyPath }) };
   }
   const sharing = records.endpointsIn(namespacePath).filter(([, { path }]) => path === undefined || path === "shared");

@@ -78,7 +78,7 @@ export class NetworkNames {
     });
   }
 
-  /** Call this from time to time while Docker is running. Names the networks that have no endpoint yet, and those of earlier versions. */
+  /** Call this from time to time while Docker is running. Names the networks that have no endpoint yet. */
   async catchUp(): Promise<void> {
     // The next call tries again.
     for (const id of [...this.#options.records.networks.keys()]) await this.#name(id).catch(() => {});
@@ -87,8 +87,8 @@ export class NetworkNames {
   #name(id: string): Promise<void> {
     const { host, records, networks } = this.#options;
     const isDue = (): boolean => {
-      const { isOwn = false, isRemoved, isNamed } = records.network(id) ?? {};
-      return !isRemoved && (isOwn ? !isNamed : isNamed === false);
+      const { isRemoved, isNamed } = records.network(id) ?? {};
+      return !isRemoved && isNamed === false;
     };
     return this.#locks.run([exclusive(id)], async () => {
       if (!isDue()) return;

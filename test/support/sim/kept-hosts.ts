@@ -60,7 +60,15 @@ export class EngineHost {
     for (const container of this.containers.values()) container.run = null;
     const records = await DockerRecords.open(partOf(host.store, "docker/"));
     await records.setVersion(this.kind === "docker 29" ? "29.0.0" : "28.5.2");
-    await records.setNetwork(DOCKERS_ID, { network: this.#network.id, isOwn: false, name: "shop", isRemoved: false, hasGateway: false });
+    await records.setNetwork(DOCKERS_ID, {
+      network: this.#network.id,
+      isOwn: false,
+      name: "shop",
+      isRemoved: false,
+      hasGateway: false,
+      leavesByLan: false,
+      isInternal: false,
+    });
     for (const [id] of records.endpointsOf(DOCKERS_ID)) await records.setEndpoint(id, null);
     for (const { sandbox } of controller.sandboxes.list()) if (sandbox.engine === "docker") await controller.containers.end(sandbox.id);
     const kept = new KeptAddresses({

@@ -47,10 +47,7 @@ it("names a macvlan network of an earlier version until it is recreated", async 
     IPv4Data: [{ Pool: "198.51.100.0/24", Gateway: "198.51.100.1/24" }],
   };
   await ask("NetworkDriver.CreateNetwork", lan);
-  await restartAfter((records) => {
-    const { leavesByLan: _, ...earlier } = records.network(lan.NetworkID)!;
-    return records.setNetwork(lan.NetworkID, earlier);
-  });
+  await restartAfter((records) => records.setNetwork(lan.NetworkID, { ...records.network(lan.NetworkID)!, leavesByLan: null }));
   await expectRemedy("macvlan-outdated", warnings, async () => {
     for (const method of ["Delete", "Create"]) expect(await ask(`NetworkDriver.${method}Network`, lan)).toEqual({});
   });

@@ -222,17 +222,6 @@ describe("lmdb store", () => {
     await again.close();
   });
 
-  it("refuses a format it does not know", async () => {
-    const path = newPath();
-    await (await openLmdbStore(path)).close();
-    const { crc32 } = await import("node:zlib");
-    const body = '0 {"version":2}';
-    const raw = open<string, string>({ path, noSubdir: true, encoding: "string" });
-    raw.putSync(" header", `${crc32(body).toString(16).padStart(8, "0")} ${body}`);
-    await raw.close();
-    await expect(openLmdbStore(path)).rejects.toMatchObject({ code: "UNAVAILABLE", message: expect.stringContaining("format version 2") });
-  });
-
   it("acknowledges nothing into a file that was moved away, and goes on when it is back", async () => {
     const path = newPath();
     const store = await openLmdbStore(path);

@@ -4,7 +4,6 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { AttachRequest, CreateNetworkRequest, CreateSandboxRequest } from "../../../../src/controller/types.ts";
 import { parseExposed, parsePortSpec } from "../../../../src/net/port-spec.ts";
 import { type Bench, startController } from "../../../support/fakes/controller.ts";
-import { MemoryStore } from "../../../support/fakes/memory-store.ts";
 
 let bench: Bench;
 const on = (...networks: (string | AttachRequest)[]): CreateSandboxRequest => ({
@@ -449,21 +448,5 @@ describe("options that a container engine gives with the name of a network that 
     const ask = () => controller.engines.refuseOtherOptions(controller.networks.inspect(name).network, options as Record<string, string>);
     if (refused === null) ask();
     else expect(ask).toThrow(refused);
-  });
-});
-
-describe("what an earlier version stored", () => {
-  it("keeps the meaning that it had in that version", async () => {
-    const later = ["ingress", "configOnly", "configFrom", "gwPriority", "driverOptions", "joinedTo"];
-    const store = new MemoryStore();
-    for (const { key, value } of await bench.store.list("")) {
-      if ((value as { configOnly?: boolean }).configOnly === true) continue;
-      const fields = typeof value === "object" ? Object.entries(value as object).filter(([name]) => !later.includes(name)) : null;
-      await store.commit({ puts: [{ key, value: fields === null ? value : Object.fromEntries(fields) }] });
-    }
-    const { controller } = await startController({ store, namespaces: bench.namespaces });
-    await controller.restore();
-    expect(controller.networks.inspect("web").network).toEqual(bench.controller.networks.inspect("web").network);
-    expect(controller.sandboxes.inspect("a")).toEqual(bench.controller.sandboxes.inspect("a"));
   });
 });
