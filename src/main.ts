@@ -96,6 +96,15 @@ const host: CliHost = {
     const { purgeDaemon } = await loadDaemon();
     return purgeDaemon(flags, say);
   },
+  async rollBackDaemon(flags, confirm) {
+    if (flags.portable) {
+      requireDaemon();
+      const { rollBackPortableDaemon } = await import("./portable/daemon.ts");
+      return rollBackPortableDaemon(flags, confirm);
+    }
+    const { rollBackDaemon } = await loadDaemon();
+    return rollBackDaemon(flags, confirm);
+  },
 };
 
 /** Under systemd, a misspelt option is handled like a misspelt setting (src/daemon/start-failures.ts). */

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { type Command, Option } from "commander";
 import { ROOT } from "../base/paths.ts";
 import { render } from "../base/phrase.ts";
+import { printableInLine } from "../base/text-output.ts";
 import { type DaemonFlags, DEFAULT_CONFIG, hostsConfig } from "../config/defaults.ts";
 import { PORTABLE_FOLDER_NAME } from "../system/advice.ts";
 import { IS_LINUX } from "../system/name.ts";
@@ -28,6 +29,7 @@ interface Flags {
   readonly install?: boolean;
   readonly uninstall?: boolean;
   readonly purge?: boolean;
+  readonly rollback?: boolean;
   readonly removal?: DaemonFlags["removal"];
   readonly releasePort?: string[];
   readonly yes?: boolean;
@@ -64,6 +66,18 @@ async function purge(session: CliSession, host: CliRun, flags: DaemonFlags, yes 
   session.host.exitCode = await host.purgeDaemon(flags, (line) => session.print(`${line}\n`));
 }
 
+async function rollBack(session: CliSession, host: CliRun, flags: DaemonFlags, yes = false): Promise<void> {
+  await host.rollBackDaemon(flags, async ({ since, losses }) => {
+    const lines = losses.map((loss) => `\n  ${printableInLine(loss)}`).join("");
+    const what = `This restores the state from before the upgrade of ${since}. All later changes are lost${lines === "" ? "." : `:${lines}`}`;
+    if (yes) return session.print(`${what}\n`);
+    if (await session.confirmed(what)) return;
+    session.report("the rollback has been cancelled");
+    throw new ReportedError();
+  });
+  session.print("The state is restored. Now install the previous release, and then start the daemon.\n");
+}
+
 /** --install and --uninstall. */
 async function changeService(session: CliSession, flags: Flags): Promise<void> {
   requireWholeWeft("only Linux has Weft's service: let launchd or the Task Scheduler start `weft daemon --portable`");
@@ -89,6 +103,7 @@ export function register(program: Command, host: CliRun): void {
       "weft daemon --portable                   # with Node alone, for virtual machines and programs",
       "weft daemon --install                    # as a systemd service, if you have no Debian package",
       "weft daemon --purge                      # removes all networks, sandboxes and state",
+      "weft daemon --rollback                   # restores the state from before an upgrade",
       "weft daemon --settings                   # lists all settings with their defaults",
       "weft daemon --settings --config F        # checks the file F, and lists the effective values",
     ],
@@ -96,7 +111,10 @@ export function register(program: Command, host: CliRun): void {
     remote: "refused",
     async run(session, _, flags) {
       if (flags.portable) refuseBesidePortable(flags);
-      if (flags.yes && !flags.purge) throw new UsageError("-y only works with --purge: use both, or neither");
+      if (flags.yes && !flags.purge && !flags.rollback)
+        throw new UsageError("-y only works with --purge or --rollback: add one, or leave -y out");
+      if (flags.rollback && (flags.purge || flags.replace || flags.releasePort))
+        throw new UsageError("--rollback can't be combined with --purge, --replace or --release-port: run it by itself");
       if (flags.install || flags.uninstall) return changeService(session, flags);
       const {
         config = flags.portable ? undefined : hostsConfig(flags, session.host.env),
@@ -129,6 +147,7 @@ export function register(program: Command, host: CliRun): void {
         session.host.exitCode = await host.purgeDaemon({ ...daemon, ...step }, (line) => session.print(`${line}\n`));
         return;
       }
+      if (flags.rollback) return rollBack(session, host, daemon, flags.yes);
       if (flags.purge) return purge(session, host, daemon, flags.yes);
       session.host.exitCode = await host.runDaemon(flags.replace ? { ...daemon, replace: true } : daemon);
     },
@@ -155,12 +174,13 @@ export function register(program: Command, host: CliRun): void {
     .option("--install", "install or upgrade this version as a systemd service, with Docker's driver, then exit")
     .option("--uninstall", "remove that service, then exit; its state stays, unless you add --purge")
     .option("--purge", "remove all networks, sandboxes and state from this host, then exit; stop the daemon first")
+    .option("--rollback", "restore the state from before the last upgrade, for the previous release, then exit; stop the daemon first")
     .option(
       "--release-port <port>",
       "while the daemon is down, stop forwarding a published port, such as 8080:80, then exit; repeatable",
       collect,
     )
     .addOption(new Option("--removal <step>", "for the scripts of packages").choices(["check", "finish"]).hideHelp())
-    .option("-y, --yes", "with --purge: don't ask for confirmation")
+    .option("-y, --yes", "with --purge or --rollback: don't ask for confirmation")
     .option("--settings", "list all settings with their effective values, then exit");
 }

@@ -5,7 +5,7 @@
 import type { ApiClient, RemoteDaemon } from "../api/client.ts";
 import { WeftError } from "../base/errors.ts";
 import { printable, printableInLine } from "../base/text-output.ts";
-import type { DaemonFlags } from "../config/defaults.ts";
+import type { ConfirmRollback, DaemonFlags } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
 import { localSocketPath } from "../config/socket.ts";
 import type { SshHost } from "../remote/host.ts";
@@ -47,6 +47,8 @@ export interface CliHost {
   runGvproxy(flags: GvproxyFlags, socket: string | undefined): Promise<number>;
   /** Removes everything that a stopped daemon left, and returns the exit code. `say` gets a line for each removed thing. */
   purgeDaemon(flags: DaemonFlags, say: (line: string) => void): Promise<number>;
+  /** Restores the store from before the last upgrade, unless `confirm` throws. */
+  rollBackDaemon(flags: DaemonFlags, confirm: ConfirmRollback): Promise<void>;
 }
 
 /** One run of the CLI. */

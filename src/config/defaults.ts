@@ -29,6 +29,9 @@ export function readBuild(): Build {
   return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Build) : { commit: "", time: "" };
 }
 
+/** Shows when the copy of the store was made, as an ISO time, and what is lost with it. Throws unless the user agrees. */
+export type ConfirmRollback = (rollback: { readonly since: string; readonly losses: readonly string[] }) => Promise<void>;
+
 /** The command line of `weft daemon`. loadConfig interprets and checks the settings. */
 export interface DaemonFlags {
   /** Instead of a purge, a step of the package's removal (purge/removal.ts). */

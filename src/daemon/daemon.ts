@@ -5,10 +5,10 @@
 // SIGTERM and SIGINT stop the API first, then remove the sandboxes of `run --rm`, and close the store. TAPs remain for the next daemon. If
 // a step of the start fails, the steps before it are undone in the same way. Steps that don't end are abandoned (teardown.ts). A second
 // signal exits immediately, without this cleanup. No state is lost, because it is in the store and interfaces are persistent.
-import { writeFileSync } from "node:fs";
+import { closeSync, writeFileSync } from "node:fs";
 import { createLogger, isJournalStream, type Logger } from "../base/log.ts";
 import { SERVES_HOST } from "../base/platform.ts";
-import { ConfigError, type DaemonFlags, DEFAULT_STATE_DIR, VERSION } from "../config/defaults.ts";
+import { ConfigError, type ConfirmRollback, type DaemonFlags, DEFAULT_STATE_DIR, VERSION } from "../config/defaults.ts";
 import type { GvproxyFlags } from "../config/gvproxy.ts";
 import { loadConfig } from "../config/load.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
@@ -24,9 +24,11 @@ import { installCommand, outlastContainers } from "./image.ts";
 import { watchMemory } from "./memory.ts";
 import { postFailure, postRecovery } from "./notices.ts";
 import { requireCpu } from "./old-cpu.ts";
+import { rollBack } from "./rollback.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
 import { StartFailures } from "./start-failures.ts";
 import type { Startup } from "./startup.ts";
+import { lockStoppedDaemon, refusePortableState } from "./state-dir.ts";
 import { captureWarnings, stderrSink } from "./stderr.ts";
 import { inheritedSockets, type ServiceManager, serviceManager } from "./systemd.ts";
 import { restartWhenWritable } from "./take-over.ts";
@@ -47,6 +49,15 @@ export async function purgeDaemon(flags: DaemonFlags, say: (line: string) => voi
   if (flags.removal === "finish") return await finishRemoval({ stateDir, docker }, native(), say);
   if (SERVES_HOST) await requireNoContainers({ stateDir, docker });
   return (await purge({ stateDir, socket, dockerSocket: docker.plugin, dockerApi: docker.api, native: native(), say })) ? 0 : 1;
+}
+
+/** Restores the store from before the last upgrade. Throws while a daemon is running. */
+export async function rollBackDaemon(flags: DaemonFlags, confirm: ConfirmRollback): Promise<void> {
+  const { stateDir } = loadConfig(flags.config, flags.settings, process.env);
+  requireAddon();
+  refusePortableState(stateDir);
+  const lock = lockStoppedDaemon(stateDir);
+  await rollBack(stateDir, confirm).finally(() => closeSync(lock));
 }
 
 /** Runs as gvproxy until a signal arrives, and returns the exit code. */

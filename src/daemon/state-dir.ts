@@ -84,6 +84,15 @@ export function lockStateDir(stateDir: string, log: Logger): number {
   throw forbidden(`${who} uses state directory ${stateDir}: stop it, replace it with --replace, or use another --state-dir`);
 }
 
+/** The same for a command that changes the state of a daemon that must be stopped. */
+export function lockStoppedDaemon(stateDir: string): number {
+  const fd = tryLock(stateDir);
+  if (fd !== null) return fd;
+  const pid = Number(readFileSync(join(stateDir, LOCK_FILE), "utf8"));
+  const stop = hasInheritedSocket(pid) ? "run `systemctl stop weft.service weft.socket weft-docker.socket` first" : "stop it first";
+  throw forbidden(`a weft daemon (pid ${pid}) uses state directory ${stateDir}: ${stop}`);
+}
+
 /**
  * Waits until the kernel has closed the files of a daemon that was killed. Until then, that daemon still has the lock and its ports, and
  * its socket accepts connections. It can take seconds: the kernel removes an nftables table from each Docker container, at 10 ms each.

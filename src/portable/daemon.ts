@@ -1,14 +1,23 @@
 // `weft daemon --portable`, from its first log line to its last. Signals mean the same as for the Linux daemon (src/daemon/signals.ts).
 import { createLogger, isJournalStream } from "../base/log.ts";
-import { type DaemonFlags, VERSION } from "../config/defaults.ts";
+import { type ConfirmRollback, type DaemonFlags, VERSION } from "../config/defaults.ts";
 import { portableConfig } from "../config/portable.ts";
+import { rollBack } from "../daemon/rollback.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "../daemon/signals.ts";
 import { captureWarnings } from "../daemon/stderr.ts";
 import { Teardown } from "../daemon/teardown.ts";
 import { bringUpPortable } from "./bring-up.ts";
+import { lockPortableState } from "./state-dir.ts";
 
 /** A connection that is being opened to another host would keep the process alive. */
 const EXIT_MS = 100;
+
+/** Restores the store from before the last upgrade. Throws while a daemon is running. */
+export async function rollBackPortableDaemon(flags: DaemonFlags, confirm: ConfirmRollback): Promise<void> {
+  const { stateDir } = portableConfig(flags, process.env);
+  const release = await lockPortableState(stateDir);
+  await rollBack(stateDir, confirm).finally(release);
+}
 
 /** Runs until a signal arrives, and returns the exit code. Throws if the daemon can't start. */
 export async function runPortableDaemon(flags: DaemonFlags): Promise<number> {

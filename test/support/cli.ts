@@ -63,6 +63,10 @@ export async function cli(argv: readonly string[], setting: CliSetting = {}): Pr
       say("removed all of it");
       return 0;
     },
+    async rollBackDaemon(flags, confirm) {
+      await confirm({ since: "2027-01-09T12:00:00.000Z", losses: ["network lab is removed"] });
+      daemon = flags;
+    },
   };
   const code = await runCli(argv, host);
   return { code, stdout: Buffer.concat(stdout).toString(), stderr: stderr.join(""), daemon, gvproxy };

@@ -1,0 +1,88 @@
+// `weft daemon --rollback` on stores' files. test/e2e/way-back.test.ts starts the previous release on its result.
+// @needs bundle
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it } from "vitest";
+import { rollBack } from "../../../src/daemon/rollback.ts";
+import { openLmdbStore, STORE_FILE } from "../../../src/store/lmdb.ts";
+import { copyPathOf } from "../../../src/store/lmdb-copy.ts";
+import type { Json } from "../../../src/store/store.ts";
+import { temporaryFolder } from "../../support/folders.ts";
+import { readStoreFile, writeStoreFile } from "../../support/store-files.ts";
+
+type Values = Readonly<Record<string, Json>>;
+
+const BEFORE: Values = {
+  "network/1": { name: "kept", options: {} },
+  "network/2": { name: "removed" },
+  "service/3": { name: "web", domains: [] },
+  "sandbox/4": { name: "shop-db-1", engine: "docker" },
+  "esp/hand/a": 100,
+};
+
+/** Returns the path of a store of format 1 that today's version has changed. */
+async function upgraded(values: Values, deletes: readonly string[] = []): Promise<{ folder: string; path: string }> {
+  const folder = temporaryFolder();
+  const path = join(folder, STORE_FILE);
+  await writeStoreFile(path, 1, BEFORE);
+  const store = await openLmdbStore(path);
+  await store.commit({ puts: Object.entries(values).map(([key, value]) => ({ key, value })), deletes });
+  await store.close();
+  return { folder, path };
+}
+
+async function lossesOf(folder: string): Promise<readonly string[]> {
+  const named: string[] = [];
+  await rollBack(folder, async ({ losses }) => void named.push(...losses));
+  return named;
+}
+
+it("restores the earlier format, except for how far manual keys were used, and can't be repeated", async () => {
+  const { folder, path } = await upgraded({ "esp/hand/a": 200, "esp/hand/b": 7 });
+  expect(await lossesOf(folder)).toEqual([]);
+  expect(await readStoreFile(path)).toEqual({ format: 1, entries: { ...BEFORE, "esp/hand/a": 200, "esp/hand/b": 7 } });
+  expect(readdirSync(folder).sort()).toEqual([STORE_FILE, `${STORE_FILE}-lock`]);
+  await expect(lossesOf(folder)).rejects.toMatchObject({ code: "NOT_FOUND", message: expect.stringContaining(copyPathOf(path)) });
+});
+
+it("names what has changed since the upgrade", async () => {
+  const changes = {
+    "network/5": { name: "lab" },
+    "service/3": { name: "web", domains: [], passwords: { anna: "hash" } },
+    "sandbox/6": { name: "shop-db-1", engine: "docker" },
+    "peer/all/192.0.2.2": { address: "192.0.2.2" },
+  };
+  expect(await lossesOf((await upgraded(changes, ["network/2", "sandbox/4"])).folder)).toEqual([
+    "network lab is removed",
+    "network removed comes back",
+    "service web gets its earlier passwords",
+    "container shop-db-1 has no network until you restart it",
+    "peer 192.0.2.2 is removed",
+  ]);
+});
+
+it("names the cluster's objects only on the manager that has them in its file", async () => {
+  const changes = { "network/5": { name: "wide", cluster: true }, "cluster/rows/meta/store": {} };
+  expect(await lossesOf((await upgraded(changes)).folder)).toEqual(["network wide is removed"]);
+  expect(await lossesOf((await upgraded({ ...changes, "cluster/rows/copy": {} })).folder)).toEqual([]);
+});
+
+const FINISHED = { "cluster/rows/meta/needs": { "protocol-2": "" }, "cluster/rows/node/a": {} };
+
+it("lets the only host of a cluster go back", async () => {
+  const { folder, path } = await upgraded(FINISHED);
+  await lossesOf(folder);
+  expect((await readStoreFile(path)).format).toBe(1);
+});
+
+it.each([
+  ["the user cancels", {}, "cancelled"],
+  ["all hosts of the cluster are upgraded", { ...FINISHED, "cluster/rows/node/b": {} }, "all hosts of its cluster are upgraded"],
+  ["the copy is damaged", {}, "cannot unpack"],
+])("changes nothing if %s", async (_why, values, message) => {
+  const { folder, path } = await upgraded(values);
+  if (message === "cannot unpack") writeFileSync(copyPathOf(path), "torn");
+  const [stored, files] = [await readStoreFile(path), readdirSync(folder)];
+  await expect(rollBack(folder, () => Promise.reject(new Error("cancelled")))).rejects.toThrow(message);
+  expect([await readStoreFile(path), readdirSync(folder)]).toEqual([stored, files]);
+});
