@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { ROOT, run } from "../steps.mjs";
 import { Links } from "./links.mjs";
 import { createMarkdown } from "./markdown.mjs";
-import { hasMoved } from "./moved.mjs";
 import { findPages } from "./pages.mjs";
 
 const THEME = join(ROOT, "scripts/site/theme");
@@ -51,7 +50,7 @@ export async function buildSite(tools, root, folder, { url, repository }) {
       })),
       previous: order[at - 1],
       next: at < 0 ? undefined : order[at + 1],
-      searchWeight: hasMoved(text) ? 0 : searchWeight(page.source),
+      searchWeight: searchWeight(page.source),
       canonical: url && `${url}/${page.path.replace(/(^|\/)index\.html$/, "$1")}`,
       sourceAddress: links.inRepository(page.source),
       repository,

@@ -73,8 +73,6 @@ export function findPages(markdown, links, url) {
   const pages = [];
   // The index can't link to CONTRIBUTING.md, because packages have the one and not the other.
   links.sources.add("README.md").add(INDEX).add("CONTRIBUTING.md");
-  // Nothing links to the stubs of moved pages.
-  for (const name of readdirSync(join(links.root, "docs"))) if (name.endsWith(".md")) links.sources.add(`docs/${name}`);
   for (const source of links.sources) {
     let text = markdownOf(links, source);
     if (url !== undefined && source === "docs/install.md") {

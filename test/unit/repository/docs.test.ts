@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
-import { anchorsOf, MANUAL_PAGES, MOVED_PAGES } from "../../support/manual/documents.ts";
+import { anchorsOf, MANUAL_PAGES } from "../../support/manual/documents.ts";
 import { OMISSIONS } from "../../support/manual/not-run/all.ts";
 import { blocksOf } from "../../support/manual/pages.ts";
 
@@ -95,10 +95,9 @@ describe("tables in documents", () => {
 });
 
 describe("links in documents", () => {
-  it.each(documents)("of %s lead to files and to headings in them, and not to what has moved", (document) => {
-    const isPresent = (path: string): boolean => existsSync(join(ROOT, path)) && !MOVED_PAGES.some((name) => path === `docs/${name}`);
+  it.each(documents)("of %s lead to files and to headings in them", (document) => {
     const leads = ({ path, heading }: { path: string; heading: string | undefined }): boolean =>
-      isPresent(path) && (heading === undefined || anchorsOf(path).includes(heading));
+      existsSync(join(ROOT, path)) && (heading === undefined || anchorsOf(path).includes(heading));
     expect(linksOf(document).flatMap((one) => (leads(one) ? [] : [one.link]))).toEqual([]);
   });
 });
