@@ -60,7 +60,7 @@ export function listHistory(
     })),
     gaps: found.gaps.map(({ fromMs, untilMs }) => ({ from: iso(fromMs), until: iso(untilMs) })),
     recordedFrom: iso(found.fromMs),
-    sandboxesRecordedFrom: iso(Math.max(found.fromMs, found.sandboxesFromMs ?? 0)),
+    sandboxesRecordedFrom: iso(Math.max(found.fromMs, found.sandboxesFromMs)),
     at: iso(nowMs),
     overflowed: [...found.overflowed],
   };

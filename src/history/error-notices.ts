@@ -141,7 +141,7 @@ export class ErrorNotices {
 
   /**
    * Forgets the posted problems that the user has accepted, because they haven't ended. Also recognises one that was posted for another
-   * object by its sentence: 0.5.0 used the names of containers, and a container may be renamed.
+   * object by its sentence, because a container may be renamed.
    */
   #follow(troubles: readonly Trouble[]): void {
     const present = new Map(troubles.map((one) => [keyOf(one), one]));

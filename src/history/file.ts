@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 import { createGzip, gunzip } from "node:zlib";
 import { z } from "zod";
 import { cannotWriteState } from "../base/errors.ts";
+import { migrateHistoryHead, migrateHistoryRow } from "../store/migrations/history-file.ts";
 import { type Contents, RESULTS } from "./types.ts";
 
 /** More than the limits allow, with the longest names. */
@@ -21,7 +22,7 @@ const count = z.number().min(0).max(1e19);
 const head = z.object({
   format: z.literal(1),
   fromMs: time,
-  sandboxesFromMs: time.optional(),
+  sandboxesFromMs: time,
   untilMs: time,
   greeted: z.string(),
   gaps: z.array(z.object({ fromMs: time, untilMs: time })),
@@ -63,8 +64,8 @@ export async function readHistory(path: string, warn: (message: string) => void)
   try {
     const text = await promisify(gunzip)(await readFile(path), { maxOutputLength: TEXT_MAX_BYTES });
     const [first = "", ...lines] = text.toString().trimEnd().split("\n");
-    const { format: _, ...rest } = head.parse(JSON.parse(first));
-    return { ...rest, rows: lines.map((line) => row.parse(JSON.parse(line))) };
+    const { format: _, ...rest } = head.parse(migrateHistoryHead(JSON.parse(first)));
+    return { ...rest, rows: lines.map((line) => row.parse(migrateHistoryRow(JSON.parse(line)))) };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
     // The parsers' messages quote the contents.

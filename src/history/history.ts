@@ -14,7 +14,7 @@ import {
   serviceName,
 } from "./names.ts";
 import { type KeptRow, portKey, SERVERS_MAX, ServiceRows } from "./service-rows.ts";
-import type { Contents, Gap, NoticedEvent, Recorder, Result, Row, Service, Sighting } from "./types.ts";
+import type { Contents, Gap, Recorder, Result, Row, Service, Sighting } from "./types.ts";
 
 export const DAY_MS = 86_400_000;
 export const KEPT_MS = 90 * DAY_MS;
@@ -78,12 +78,6 @@ const newRow = ({ service, direction, peer, protocol, port, isTunnelled }: Subje
   isDirect: undefined,
   isAudited: undefined,
 });
-
-/** 0.6.0 didn't store the event. A row's first refusal causes a notice, which replaces any earlier one. */
-function storedNotice(row: Row): NoticedEvent | undefined {
-  if (row.noticedMs === 0 || row.notice !== undefined) return row.notice;
-  return { result: row.direction === "out" && row.refused > 0 ? "refused" : row.result, isAudited: row.isAudited };
-}
 
 /** Reports whether the row's notice says that a new server didn't answer. */
 const isNoticedAsFailing = ({ notice }: Row): boolean => notice?.result === "closed" || notice?.result === "unanswered";
@@ -157,7 +151,7 @@ export class History implements Recorder {
   constructor(nowMs: () => number, saved?: Contents) {
     this.nowMs = nowMs;
     this.#fromMs = saved?.fromMs ?? nowMs();
-    this.#sandboxesFromMs = saved === undefined ? this.#fromMs : (saved.sandboxesFromMs ?? nowMs());
+    this.#sandboxesFromMs = saved?.sandboxesFromMs ?? this.#fromMs;
     this.#untilMs = saved?.untilMs ?? this.#fromMs;
     this.#isInterrupted = saved !== undefined;
     this.#greeted = saved?.greeted ?? "";
@@ -172,7 +166,6 @@ export class History implements Recorder {
         hostAddress: checkedAddress(subject, row.hostAddress),
         calledAddresses: checkedCalls(subject, row.calledAddresses),
         askedNames: checkedNames(subject, row.askedNames),
-        notice: storedNotice(row),
       };
       if (entry !== undefined && entry.rows[subject.direction].get(subject) === undefined)
         this.#put(entry, Object.assign(newRow(subject, 0), row, subject, checked));

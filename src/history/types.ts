@@ -96,8 +96,8 @@ export interface Gap {
 export interface Contents {
   /** When the record begins. */
   readonly fromMs: number;
-  /** When it begins for sandboxes and virtual machines. Absent: it was written by a version that left them out. */
-  readonly sandboxesFromMs?: number | undefined;
+  /** When it begins for sandboxes and virtual machines. */
+  readonly sandboxesFromMs: number;
   /** When containers were last observed. */
   readonly untilMs: number;
   /** The hash of the URL that has received a first message. Empty: none. */

@@ -5,6 +5,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { cannotWrite, forbidden } from "../../base/errors.ts";
+import { migratePlan } from "../../store/migrations/conversion-plan.ts";
 import { apartFromWeft, type Config } from "../compose/config.ts";
 import { type Container, type Endpoint, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
 import { answeringPorts } from "./ports.ts";
@@ -54,46 +55,30 @@ const network = z.object({
   to: drivers,
   subnets: z.array(z.string()),
   keptSubnets: z.array(z.string()).optional(),
-  changes: z.array(z.string()).default([]),
+  changes: z.array(z.string()),
   idChange: z.string().optional(),
 });
 
 /** See Identity in identity.ts. */
 const identity = z.object({ id: z.string(), whyNone: z.string(), otherId: z.string() });
 
-const common = z.object({
+const plan = z.object({
+  format: z.literal(2),
   goal: z.enum(["weft", "cluster", "bridge", "files"]),
   /** A hash of the settings that must stay the same. */
   digest: z.string(),
-  identity: identity.default({ id: "", whyNone: "", otherId: "" }),
+  identity,
   /** Whether a failed conversion leaves the daemon to close containers for their allowlists. If they were open, it mustn't begin now. */
-  keepsClosed: z.boolean().default(false),
+  keepsClosed: z.boolean(),
   networks: z.array(network),
   containers: z.array(before),
   /** Stopped containers of others, with their endpoints on these networks. Those that sleep are started afterwards. */
-  guests: z.array(z.object({ id: z.string(), name: z.string(), endpoints, isAsleep: z.boolean().default(false) })),
+  guests: z.array(z.object({ id: z.string(), name: z.string(), endpoints, isAsleep: z.boolean() })),
+  /** The changing files as they were. */
+  found: texts,
+  to: side,
+  from: side,
 });
-
-/** `found`: the changing files as they were. */
-const plan = common.extend({ format: z.literal(2), found: texts, to: side, from: side });
-
-/** Version 0.6.0 only changes the last file. */
-const firstFormat = common
-  .extend({
-    format: z.literal(1),
-    files: z.array(z.string()).min(1),
-    texts: z.object({ found: z.string().nullable(), to: z.string().nullable(), from: z.string().nullable() }),
-  })
-  .transform(({ files, texts: all, ...rest }): Plan => {
-    const last = files.at(-1)!;
-    const sideWith = (text: string | null): Plan["to"] => ({
-      files: text === null ? files.slice(0, -1) : files,
-      texts: { [last]: text },
-      previous: null,
-      conversion: null,
-    });
-    return { ...rest, format: 2, found: { [last]: all.found }, to: sideWith(all.to), from: sideWith(all.from) };
-  });
 
 export type Plan = z.infer<typeof plan>;
 export type Before = z.infer<typeof before>;
@@ -167,7 +152,7 @@ export const planPath = (folder: string, project: string): string => join(folder
 /** Null: no conversion was interrupted. */
 export function readPlan(path: string): Plan | null {
   try {
-    return z.union([plan, firstFormat]).parse(JSON.parse(readFileSync(path, "utf8")));
+    return plan.parse(migratePlan(JSON.parse(readFileSync(path, "utf8"))));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT") return null;

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { deleteHistory, historyPath, readHistory, writeHistory } from "../../../src/history/file.ts";
 import { DAY_MS, History } from "../../../src/history/history.ts";
 import { DAILY_BYTES, Saver } from "../../../src/history/saver.ts";
-import { call, visit } from "../../support/map/sightings.ts";
+import { call, failed, visit } from "../../support/map/sightings.ts";
 
 describe("the file", () => {
   let [folder, path] = ["", ""];
@@ -60,8 +60,15 @@ describe("the file", () => {
     const rows = Array.from({ length: 230 }, (_, n) => ({ ...call("media/app", `93.0.0.${n}`, 20_000 + n), ...old }));
     writeFileSync(path, gzipSync([head, ...rows].map((one) => `${JSON.stringify(one)}\n`).join("")));
     const contents = new History(() => 5000, await readHistory(path, expect.unreachable)).contents();
-    expect(contents).toEqual({ fromMs: 1000, sandboxesFromMs: 5000, untilMs: 2000, greeted: "", gaps: [], services, rows });
-    expect(new History(() => 9000, contents).contents().sandboxesFromMs).toBe(5000);
+    expect(contents).toEqual({ fromMs: 1000, sandboxesFromMs: 2000, untilMs: 2000, greeted: "", gaps: [], services, rows });
+    expect(new History(() => 9000, contents).contents().sandboxesFromMs).toBe(2000);
+  });
+
+  it("without the events of its notices still has these notices", async () => {
+    history.add(call("shop/app", "blog.example", 443, failed("refused")));
+    await writeHistory(path, { ...history.contents(), rows: history.contents().rows.map(({ notice: _, ...row }) => row) });
+    expect(history.notices()).toHaveLength(1);
+    expect(new History(Date.now, await readHistory(path, expect.unreachable)).notices()).toEqual(history.notices());
   });
 
   it("isn't trusted with names", async () => {

@@ -312,7 +312,7 @@ it("says nothing more of a warning that is accepted, and posts it again when it 
   expect(received).toMatchObject([{ headers: { title: "Weft on db-1: a warning ended" } }]);
 });
 
-it("neither ends nor repeats an error that 0.5.0 has posted under its container's name", async () => {
+it("neither ends nor repeats an error that was posted under another name of its object", async () => {
   await store.commit({ puts: [{ key: "notices/errors", value: { "labels-refused shop-web-1": "bad label" } }] });
   troubles = [trouble("labels-refused", "bad label", "shop/web")];
   await restart();

@@ -92,8 +92,7 @@ describe("a notice", () => {
     nowMs += 540_000;
     history.answered("news/app", "blog.example");
     const saved = history.contents();
-    const ofEarlierVersion = { ...saved, rows: saved.rows.map(({ notice: _, ...row }) => row) };
-    for (const one of [history, new History(() => nowMs, saved), new History(() => nowMs, ofEarlierVersion)])
+    for (const one of [history, new History(() => nowMs, saved)])
       expect(texts(one)).toEqual(["news/app tried to look up blog.example: refused"]);
     expect(saved.rows).toMatchObject([{ result: "ok", refusedMs: 1_000_000, noticedMs: 1_000_000, workedMs: nowMs, lastMs: nowMs }]);
   });

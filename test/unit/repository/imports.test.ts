@@ -244,10 +244,13 @@ const CONTROLLER_FLOORS = [
 // An interface that rooms speak to each other in: its types may be known where its code may not.
 const CONTRACTS = ["src/ports/native.ts"];
 
+// A pure function for a file that the CLI owns. The CLI knows nothing else of the store.
+const PLAN_MIGRATION = "src/store/migrations/conversion-plan.ts";
+
 describe("src", () => {
   const all = sources("src")
     .flatMap(importsOf)
-    .filter((one) => !(one.typeOnly && CONTRACTS.includes(one.to)));
+    .filter((one) => !(one.typeOnly && CONTRACTS.includes(one.to)) && one.to !== PLAN_MIGRATION);
   const inside = all.filter((one) => one.to.startsWith("src/") && room(one.from) !== room(one.to));
 
   it("has no room that this test doesn't know", () => {
