@@ -118,7 +118,7 @@ export class DockerDriver {
     const known =
       identity === null
         ? listsOfEndpoints(all)
-        : await containerLists(records, host.grandfathering, all, identity).catch((error) => refusedFor(identity, error));
+        : await containerLists(records, all, identity).catch((error) => refusedFor(identity, error));
     // If it is on another of Weft's networks, it has its lists already.
     const awaitsLists = identify !== undefined && identity === null && others.every((one) => one.awaitsLists);
     const lists = awaitsLists ? { ...UNTIL_KNOWN, ...known } : known;

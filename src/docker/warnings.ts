@@ -12,7 +12,6 @@ import { ID_LABEL, isMeantAsId } from "../records/project-ids.ts";
 import type { SandboxRecord } from "../records/records.ts";
 import { EGRESS_ADDRESS_LABEL } from "../records/settings.ts";
 import type { Compared } from "./containers/comparison.ts";
-import { mayBeGateway } from "./gateway/join.ts";
 import { type DockerContext, networkOf } from "./host.ts";
 import { type NetworkAnswer, nameOf } from "./mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "./mirror/files/container.ts";
@@ -25,22 +24,15 @@ type Known = Pick<DockerContext, "host" | "records" | "networkName">;
 const DOCKERS_BRIDGE = option(GATEWAY_OPTION, "false");
 
 /** Says why Weft isn't the container's gateway, or why Docker doesn't show its ports. */
-function ofPaths({ host, records }: Known, { name, namespacePath, foreign = [] }: SandboxRecord): Diagnostic[] {
+function ofPaths({ records }: Known, { name, namespacePath }: SandboxRecord): Diagnostic[] {
   const [warn, restart] = [diagnostic("container-gateway", name), command(`docker restart ${name}`)];
   const shared = `container ${name} sends its traffic through Docker's bridge ${GATEWAY_BRIDGE}, past Weft's rules`;
-  const isOnBridge = foreign.some((one) => one.name === GATEWAY_BRIDGE);
   const byCause = new Map<string, Diagnostic>();
-  for (const [, { networkId, path, whyPath, pathRemedy }] of records.endpointsIn(namespacePath)) {
-    const record = records.network(networkId);
-    if (whyPath !== undefined) {
-      const effect = path === "shared" ? shared : `\`docker ps\` doesn't show the ports of container ${name}`;
-      const cause = pathRemedy === undefined ? whyPath : `${whyPath}: ${pathRemedy}`;
-      byCause.set(`${path} ${whyPath}`, warn`${effect}, because ${cause}. ${remedy`Once that is solved, run ${restart}`}`);
-    } else if (isOnBridge && path === undefined) {
-      const network = networkOf(host, record?.network);
-      if (network !== undefined && mayBeGateway(network, networkId, record!))
-        byCause.set("earlier", warn`${shared}, because an earlier version of Weft has connected it: ${remedy`run ${restart}`}`);
-    }
+  for (const [, { path, whyPath, pathRemedy }] of records.endpointsIn(namespacePath)) {
+    if (whyPath === undefined) continue;
+    const effect = path === "shared" ? shared : `\`docker ps\` doesn't show the ports of container ${name}`;
+    const cause = pathRemedy === undefined ? whyPath : `${whyPath}: ${pathRemedy}`;
+    byCause.set(`${path} ${whyPath}`, warn`${effect}, because ${cause}. ${remedy`Once that is solved, run ${restart}`}`);
   }
   return [...byCause.values()];
 }

@@ -58,7 +58,7 @@ export const clusterPeerKey = (address: string): string => `${CLUSTER_PEER_PREFI
 export const DOCKER_PREFIX = "docker/";
 
 /** When this host first ran a release's stricter rules. Only controller/state/grandfathering.ts reads them. */
-export const RULES_SINCE_KEYS = { "0.5.0": `${DOCKER_PREFIX}engine/spelling`, "0.8.0": "rules-since/0.8.0" } as const;
+export const RULES_SINCE_KEYS = { "0.8.0": "rules-since/0.8.0" } as const;
 
 /** The last state from Kubernetes' API server. Only src/kubernetes reads it. */
 export const KUBERNETES_PREFIX = "kubernetes/";

@@ -186,21 +186,6 @@ describe.each(["compose", "docker"] as const)("with %s", { timeout: 120_000 }, (
     };
     await expectRemedy("rules-bypassed", status, leave);
   });
-
-  it("moves an option from docker_gwbridge to the network", async () => {
-    await shell(
-      `docker network rm -f docker_gwbridge && docker network create -o com.docker.network.host_ipv4=${SECOND_ADDRESS} docker_gwbridge`,
-    );
-    await start({});
-    await expectRemedy("docker-option-ignored", status, (found) => start({ network: [BRIDGE, ...settings(found)] }));
-    expect(await host.weft("network", "inspect", NETWORK)).toContain(SECOND_ADDRESS);
-    await start({});
-    await expectRemedy("docker-option-ignored", status, (found) =>
-      down()
-        .then(() => runCommands(found))
-        .then(() => start({})),
-    );
-  });
 });
 
 describe("with commands", { timeout: 120_000 }, () => {

@@ -2,7 +2,6 @@
 // Docker splits at the first "=", so a slip can also move text between the key and the value.
 import { expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
-import { NO_GRANDFATHERING } from "../../src/controller/state/grandfathering.ts";
 import { KNOWN_LABELS } from "../../src/controller/views/label-warnings.ts";
 import { containerLists } from "../../src/docker/containers/lists.ts";
 import { RESTRICTIONS } from "../../src/net/access.ts";
@@ -45,7 +44,7 @@ async function unlessRefused<T>(read: () => T | Promise<T>): Promise<T | null> {
 
 const listsOf = (line: string): Promise<OwnLists | null> =>
   unlessRefused(() =>
-    containerLists(NO_RECORDS, NO_GRANDFATHERING, [], {
+    containerLists(NO_RECORDS, [], {
       id: "1",
       subject: "web",
       driverOptions: [],

@@ -120,11 +120,11 @@ export const KNOWN_LABELS: readonly string[] = [
 const misspeltOf = ({ engine, labels, doubtful }: SandboxRecord): MisspeltList[] =>
   engine === "docker" ? misspeltLists({ ...doubtful?.labels, ...labels }).slice(0, KEYS_MAX) : [];
 
-/** Only containers that are older than the check start with such a label (docker/containers/lists.ts). */
+/** No container starts with such a label, but one may have been running since before the check (docker/containers/lists.ts). */
 const ofMisspelt = (sandbox: SandboxRecord): Diagnostic[] =>
   misspeltOf(sandbox).map(({ shown, meant, value }) => {
     const warn = diagnostic("label-misspelt", sandbox.name);
-    return warn`the label ${shown} of container ${sandbox.name} looks like ${meant}, but restricts nothing, and a new container won't start with it: ${remedy`replace it with ${label(meant, value)}`}`;
+    return warn`the label ${shown} of container ${sandbox.name} looks like ${meant}, but restricts nothing, and the container won't start again with it: ${remedy`replace it with ${label(meant, value)}`}`;
   });
 
 /** In YAML's `{ }`, a comma ends an unquoted value, and the rest becomes a label like these. */

@@ -54,7 +54,7 @@ export const CONTAINERS = {
   "service-not-restored": ["error", "service", "A service can't return to the recreated network of its Compose project."],
   "gwbridge-subnet": ["error", "network", "The subnet of docker_gwbridge hides a part of one of the host's routes."],
   "gwbridge-open": ["error", "network", "Containers on docker_gwbridge reach each other, or publish ports on all addresses."],
-  "docker-option-ignored": ["error", "network", "An option of docker_gwbridge or of daemon.json doesn't apply to Weft's networks."],
+  "docker-option-ignored": ["error", "network", "An option in Docker's daemon.json doesn't apply to Weft's networks."],
   "docker-network-conflict": ["error", "network", "Weft can't create or remove Docker's network for one with `--docker`."],
   "overlay-refused": ["error", "network", "A Docker network is a bridge on this host, because it couldn't be an overlay."],
   "macvlan-outdated": ["error", "network", "Docker's macvlan network is from an earlier version, so its egress bypasses the VLAN."],

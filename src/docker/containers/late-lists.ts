@@ -71,7 +71,7 @@ export class LateLists {
     else this.#otherWays.set(path, way);
     let lists: OwnLists;
     try {
-      lists = await containerLists(records, host.grandfathering, endpoints, sources);
+      lists = await containerLists(records, endpoints, sources);
       if (isClosed && hasLists(lists) && way !== undefined) throw invalidArgument(bypass(way));
     } catch (error) {
       if (!hasCode(error, "INVALID_ARGUMENT")) throw error;
@@ -79,7 +79,7 @@ export class LateLists {
       return;
     }
     if (!isClosed) {
-      // Up to version 0.4.0, it would have started without its lists.
+      // A running container never stays without a list that Docker's API shows, however it was started.
       if (await host.containers.changeLists(id, (present) => ({ ...lists, ...present }))) await host.containers.refreshNames(id);
       return;
     }

@@ -9,7 +9,6 @@
 // If Docker's files can't be read, the lists follow from its API, and the container has no traffic until then (late-lists.ts).
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import { label, remedy, say } from "../../base/phrase.ts";
-import type { Grandfathering } from "../../controller/controller.ts";
 import { AUDIT_LABEL, isAudit, type OwnLists } from "../../policy/audit.ts";
 import { allowlistWords, requestedWords } from "../../policy/words.ts";
 import type { Labels } from "../../projects/labels.ts";
@@ -88,12 +87,11 @@ export const listsOfEndpoints = (endpoints: readonly DockerEndpoint[]): Lists =>
 /** The lists of a container with these endpoints. Throws INVALID_ARGUMENT, also for a misspelt label. */
 export async function containerLists(
   records: Pick<DockerRecords, "keptLists" | "keepLists" | "hasDamaged">,
-  grandfathering: Grandfathering,
   endpoints: readonly DockerEndpoint[],
   sources: ListSources,
 ): Promise<OwnLists> {
-  const { id, driverOptions, labels, doubtful, createdAt } = sources;
-  if (!grandfathering.predates("0.5.0", createdAt)) refuseMisspelt(sources);
+  const { id, driverOptions, labels, doubtful } = sources;
+  refuseMisspelt(sources);
   const given = agreed([listsOfEndpoints(endpoints), ...[...driverOptions, labels].map((one) => listsIn(one))]);
   if (!hasLists(given) && records.hasDamaged(`lists/${id}`))
     throw invalidArgument(say`the allowlists of its last start are damaged in Weft's store: ${remedy`recreate the container`}`);

@@ -25,7 +25,7 @@ type Records = Pick<DockerRecords, "endpoint" | "network" | "version">;
 export function arrangementOf(container: StoredContainer, view: SandboxView, records: Records, settings: DockerSettings): Arrangement {
   const all = container.endpoints.map((stored) => placeOf(stored, view, records));
   const own = all.flatMap(({ id }) => records.endpoint(id) ?? []);
-  // Containers of earlier versions keep what they have until their next start.
+  // Otherwise the container keeps the routes that Docker has given it.
   const isManaged = own.some(({ path }) => path === "stub" || path === "gateway");
   const isBridgeNeeded = !isManaged || all.some(({ needsGatewayBridge, exit }) => needsGatewayBridge && exit === undefined);
   const stub = all.find(({ isOnGatewayBridge, id }) => isOnGatewayBridge && (!isBridgeNeeded || own.some((one) => one.stub === id)));

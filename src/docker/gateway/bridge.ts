@@ -7,8 +7,8 @@
 import { basename } from "node:path";
 import { systemTimers } from "../../base/clock.ts";
 import { orNull } from "../../base/errors.ts";
-import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { type DockerContext, networkOf } from "../host.ts";
+import { command, type Diagnostic, diagnostic, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
+import type { DockerContext } from "../host.ts";
 import type { NetworkAnswer } from "../mirror/answers.ts";
 import { GATEWAY_BRIDGE } from "../mirror/files/container.ts";
 import { readGatewayBridge } from "../mirror/files/identity.ts";
@@ -22,10 +22,8 @@ const CREATE = `docker network create -o ${ICC_OPTION}=false docker_gwbridge`;
 const REMOVE = command("docker network rm docker_gwbridge");
 /** A starting Docker answers nothing until it has started its containers, for which it may be waiting for Weft. */
 const PING_MS = 3000;
-/** Weft 0.3.0 advised to set them on the bridge. */
-const OF_OUTBOUND = ["com.docker.network.host_ipv4", "com.docker.network.bridge.enable_ip_masquerade"];
 
-export interface GatewayBridgeOptions extends Pick<DockerContext, "host" | "records" | "networkName" | "settings"> {
+export interface GatewayBridgeOptions extends Pick<DockerContext, "host" | "records" | "settings"> {
   readonly docker: Pick<DockerMirror, "api" | "files">;
 }
 
@@ -126,8 +124,7 @@ export class GatewayBridge {
     const open = diagnostic("gwbridge-open", GATEWAY_BRIDGE);
     // Whether containers on Weft's networks send their traffic through the bridge.
     const isShared = host.sandboxes.list().some(({ sandbox }) => sandbox.foreign?.some(({ name }) => name === GATEWAY_BRIDGE));
-    const lost = OF_OUTBOUND.filter((key) => (key.endsWith("masquerade") ? isFalse(options[key]) : options[key] !== undefined));
-    if (!isShared) return [...warnings, ...lost.flatMap((key) => this.#lacking(key, options[key]!))];
+    if (!isShared) return warnings;
     if (!hasFirewall)
       warnings.push(
         open`Docker has the setting iptables=false and doesn't filter docker_gwbridge, ${SHARED}: ${remedy`remove that setting, and restart Docker`}`,
@@ -140,17 +137,5 @@ export class GatewayBridge {
       );
     }
     return warnings;
-  }
-
-  /** Names the networks that lack an option of the bridge. Overlays can't have it. */
-  #lacking(key: string, value: string): Diagnostic[] {
-    const { host, records, networkName } = this.#options;
-    return [...records.networks].flatMap(([id, record]) => {
-      const network = networkOf(host, record.network);
-      if (!mayUseBridge(record) || network === undefined || network.internal || key in network.options) return [];
-      const warn = diagnostic("docker-option-ignored", networkName(id));
-      const add = network.driver === "bridge" ? say`recreate that network with ${option(key, value)}, or ` : "";
-      return warn`the option ${key} of docker_gwbridge has no effect on network ${networkName(id)}: ${remedy`${add}drop the option with ${REMOVE}`}`;
-    });
   }
 }

@@ -47,7 +47,7 @@ export interface JoinPlan extends Path, Pick<DockerEndpoint, "renamed" | "hasNet
 }
 
 /** Reports whether Weft should be the gateway of this Docker network, although its options don't ask for that. */
-export const mayBeGateway = ({ driver, internal }: NetworkRecord, id: string, record: DockerNetwork): boolean =>
+const mayBeGateway = ({ driver, internal }: NetworkRecord, id: string, record: DockerNetwork): boolean =>
   !record.hasGateway && !record.isInternal && !internal && !["macvlan", "ipvlan"].includes(driver) && !isOfSwarm(id);
 
 /** Throws if the interface can't have its chosen name, or if the container's allowlists couldn't restrict it. */

@@ -256,8 +256,7 @@ function isUsed(
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return host !== undefined && endpoint.service?.entrance === true;
     if (internal) return true;
-    // Weft 0.3.0 has given containers on docker_gwbridge their IPv6 default route here.
-    return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox) || (host !== undefined && endpoint.ipv6 !== null);
+    return mayLeaveByHost(sandbox, endpoint) || getsHostClients(context, sandbox);
   });
   return egress === true && (hostUsers.has(id) || hasSandbox);
 }

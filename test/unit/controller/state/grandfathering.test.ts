@@ -15,13 +15,6 @@ it("spares what was created before the first start, through later starts", async
   expect(predates("0.8.0", "2027-03-02T12:59:59.123456789+01:00")).toBe(true);
 });
 
-it("keeps the time of each release apart, as 0.7.0 has stored it", async () => {
-  const store = new MemoryStore();
-  await store.commit({ puts: [{ key: "docker/engine/spelling", value: { sinceMs: Date.parse(day(2)) } }] });
-  const { predates } = await openGrandfathering(store, on(4));
-  expect([predates("0.5.0", day(1)), predates("0.5.0", day(3)), predates("0.8.0", day(3))]).toEqual([true, false, true]);
-});
-
 it.each([undefined, "", "yesterday"])("doesn't spare what was created at the unknown time %j", async (createdAt) => {
   const { predates } = await openGrandfathering(new MemoryStore(), on(2));
   expect(predates("0.8.0", createdAt)).toBe(false);

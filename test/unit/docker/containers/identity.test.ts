@@ -6,7 +6,6 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { forbidden } from "../../../../src/base/errors.ts";
 import { labelRestrictions } from "../../../../src/controller/plan/port-restrictions.ts";
-import { expectRemedy, pasted, type Shown } from "../../../support/diagnostics.ts";
 import { networkStore } from "../../../support/docker/bolt.ts";
 import {
   ask,
@@ -187,29 +186,9 @@ describe("a misspelt allowlist", () => {
     expect(await joinShop()).not.toHaveProperty("Err");
   });
 
-  it("lets a container from before the upgrade start, with an error that its correction ends", async () => {
+  it("is refused however old the container is", async () => {
     create({ "weft.egres": "none" }, {}, ID, OLD);
-    await joinShop();
-    expect(container()!.sandbox).not.toHaveProperty("egress");
-    const correct = async ({ steps }: Shown): Promise<void> => {
-      await ask("NetworkDriver.Leave", ENDPOINT);
-      create(pasted(steps[0]!.text).labels as object, {}, ID, NEW);
-      await joinShop();
-    };
-    expect(bench.controller.warnings()).toMatchObject([{ code: "label-misspelt", severity: "error" }]);
-    await expectRemedy("label-misspelt", () => bench.controller.warnings(), correct, { syntax: "compose" });
-    expect(container()!.sandbox.egress).toEqual(["none"]);
-  });
-
-  it("lets the hook of such a container start, also after a restart of the daemon", async () => {
-    await plugin.close();
-    const between = { Created: new Date().toISOString() };
-    await start();
-    create({ ...COMPOSE, ...HASH, "weft.egres": "none" }, {}, OTHER, between);
-    create(HOOK, { VolumesFrom: [OTHER] }, ID, NEW);
-    expect((await joinShop()).Err).toContain("weft.egres");
-    create({ ...COMPOSE, ...HASH, "weft.egres": "none" }, {}, OTHER, OLD);
-    expect(await joinShop()).not.toHaveProperty("Err");
+    expect((await joinShop()).Err).toContain("the label weft.egres");
   });
 });
 

@@ -1,6 +1,6 @@
 // Containers about which Docker's files say nothing. test/nightly/docker-late-lists.test.ts has real Dockers and real traffic.
 import { expect, it } from "vitest";
-import { expectRemedy } from "../../../support/diagnostics.ts";
+import { expectRemedy, pasted } from "../../../support/diagnostics.ts";
 import {
   ask,
   bench,
@@ -131,13 +131,28 @@ it("keeps a hook closed while Docker fails to describe its service", async () =>
   expect(lists()).toEqual({ egress: ["db"] });
 }, 30_000);
 
-it("restricts a running container that an earlier version has left open", async () => {
+it("restricts a running container that has started without its list", async () => {
   await join();
   list("web");
   await named();
   list("web", { Labels: { "weft.egress": "none" } });
   await restart();
   await ask("Plugin.Activate");
+  await expect.poll(lists).toEqual({ egress: ["none"] });
+});
+
+it("names a container that is already running with a misspelt list, until that is corrected", async () => {
+  const runWith = async (Labels: object): Promise<void> => {
+    list("web", { Labels });
+    await restart();
+    await ask("Plugin.Activate");
+  };
+  await join();
+  list("web");
+  await named();
+  await runWith({ "weft.egres": "none" });
+  await expect.poll(warnings).toMatchObject([{ code: "label-misspelt", severity: "error" }]);
+  await expectRemedy("label-misspelt", warnings, ({ steps }) => runWith(pasted(steps[0]!.text).labels as object), { syntax: "compose" });
   await expect.poll(lists).toEqual({ egress: ["none"] });
 });
 

@@ -170,7 +170,6 @@ async function project(changed: Partial<DockerSettings>, egress = true): Promise
       const seen = { engines: host.engines, networks: host.networks, sandboxes: { list } } as unknown as DockerHost;
       const bridge = new GatewayBridge({
         host: seen,
-        networkName: () => "shop",
         records,
         settings,
         docker: new DockerMirror(dockerdAt("")),
@@ -232,12 +231,6 @@ it.each<[Partial<DockerSettings>, Options, boolean, RegExp | null]>([
   [{}, { [ICC]: "true" }, true, /lacks/],
   [{}, {}, false, null],
   [{ hasFirewall: false }, { [ICC]: "false" }, true, /iptables=false/],
-  [
-    {},
-    { "com.docker.network.host_ipv4": "192.0.2.9" },
-    false,
-    /host_ipv4 of docker_gwbridge has no effect .*: recreate that network with -o \S+host_ipv4=192\.0\.2\.9, or/,
-  ],
 ])("warns about docker_gwbridge: %j %j %s", async (settings, bridge, isShared, expected) => {
   const { up, warnings } = await project(settings);
   await up(BRIDGE);
