@@ -11,7 +11,7 @@ import { grantedText, notGranted, outsideText } from "../forward/laptop/failures
 import { Link } from "../forward/laptop/link.ts";
 import { type Login, loginWith } from "../forward/laptop/login.ts";
 import { forwardPort, type Listening } from "../forward/laptop/ports.ts";
-import { refuseLoops, server, servingWarnings, withPorts } from "../forward/laptop/serving.ts";
+import { refuseLoops, server, withPorts } from "../forward/laptop/serving.ts";
 import { findName, listSites, siteUrl } from "../forward/laptop/sites.ts";
 import { checkTogether, type PortPair, parseForward, parseServe, suggestedPair, targetText } from "../forward/laptop/specs.ts";
 import { serveWeb, WEB_PORT } from "../forward/laptop/web.ts";
@@ -111,7 +111,7 @@ async function forward(session: CliSession, wanted: Wanted): Promise<void> {
     const bound = forwarded.map((pair, at) => ({ ...pair, local: listening[at]!.port }));
     checkTogether(bound, served, web.port);
     if (session.remote === null) refuseLoops(served, link.hello);
-    session.reportWarnings(servingWarnings(link, served));
+    session.reportWarnings(link.hello.warnings ?? []);
     const { names, targets } = link.hello;
     for (const { name } of forwarded) refuseAmbiguous(names, withoutNetwork(name, network));
     const refused = targets && forwarded.find(({ name, port }) => !isGranted(targets, withoutNetwork(name, network), port));

@@ -72,22 +72,22 @@ export interface Hello {
   readonly names: readonly Name[];
   /** The service that the laptop may serve. Null: none. */
   readonly service: string | null;
-  /** With `service`. Absent: the host's version only redirects the connections to a service's VIP. */
+  /** Only with `service`. */
   readonly serving?: ServingFacts;
   /** Why it can't serve now. Null: it can. */
   readonly servedByOther: string | null;
-  /** Why the laptop would miss some of the service's clients. Absent: the host's version doesn't say. */
+  /** Why the laptop would miss some of the service's clients. Only with `service`. */
   readonly warnings?: readonly string[];
   /** Whether it may connect to addresses, and not only to names. */
   readonly takesAddresses: boolean;
   /** All that its grant lets it connect to. Absent: the whole network. */
   readonly targets?: readonly PortsOf[];
-  /** With `targets`: the network's subnets. A daemon of an earlier version asks other DNS servers for a target that isn't running. */
+  /** With `targets`: the network's subnets. A grant only reaches addresses in them, whatever a lookup returns. */
   readonly subnets?: readonly string[];
-  /** With `takesAddresses`: the prefixes that it can reach. Absent: the host's version doesn't say. */
+  /** With `takesAddresses`: the prefixes that it can reach. */
   readonly reachable?: readonly string[];
-  /** Whether the host knows `WAIT_OPTION`. */
-  readonly canWait?: boolean;
+  /** The host knows `WAIT_OPTION`. Laptops refuse a host that doesn't say so. */
+  readonly canWait: true;
 }
 
 export type FromLaptop =

@@ -1,5 +1,7 @@
 // Why Weft didn't start on a host, from the exit code of ssh and from what ssh, the login shell and Weft have printed.
+
 import { type ErrorCode, WeftError } from "../base/errors.ts";
+import { VERSION } from "../config/defaults.ts";
 import { loginOf, type SshHost } from "./host.ts";
 
 /** The host's Weft has refused this user, and its message says why. EX_NOPERM of sysexits.h. */
@@ -49,6 +51,10 @@ export function lastMessage(text: string): string | undefined {
   return line?.replace(/^weft: /, "");
 }
 
+/** The error for a host whose Weft lacks a command or an option. Such a host doesn't tell its version. */
+export const tooOldError = (host: string): SshError =>
+  new SshError("missing", `Weft on ${host} is too old for this program, which has version ${VERSION}: upgrade it there`);
+
 /** The error for an ssh that ended before Weft was ready. `code` null: a signal ended it. `text`: its stderr. */
 export function startError(host: SshHost, code: number | null, text: string): SshError {
   const [name, login] = [host.name, loginOf(host)];
@@ -57,9 +63,7 @@ export function startError(host: SshHost, code: number | null, text: string): Ss
     return new SshError(LOGIN_REFUSED.test(text) ? "login" : "unreachable", `cannot log in to ${name}: \`ssh ${login}\` must work first`);
   if (code === EXIT_REFUSED) return new SshError("refused", message ?? `${name} has refused this login: ask its administrator`);
   if (message !== undefined)
-    return /^unknown (command|option) /.test(message)
-      ? new SshError("missing", `${name} needs Weft 0.3 or newer`)
-      : new SshError("failed", `${name}: ${message}`);
+    return /^unknown (command|option) /.test(message) ? tooOldError(name) : new SshError("failed", `${name}: ${message}`);
   // Weft explains its own calls of sudo, so this one is in a grant's line.
   if (code === 1 && /^sudo(-rs)?: (?!unable to resolve)/m.test(text))
     return new SshError(

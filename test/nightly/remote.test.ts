@@ -181,7 +181,11 @@ describe("says what is wrong", () => {
     mkdirSync(bin);
     symlinkSync(RELEASED, join(bin, "weft"));
     bashrc("root", `PATH=${bin}:$PATH`);
-    expect(await laptop.weft(["-H", "db-1", ...argv])).toEqual({ code: 1, stdout: "", stderr: "weft: db-1 needs Weft 0.3 or newer\n" });
+    expect(await laptop.weft(["-H", "db-1", ...argv])).toEqual({
+      code: 1,
+      stdout: "",
+      stderr: expect.stringMatching(/^weft: Weft on db-1 is too old for this program, .*: upgrade it there\n$/),
+    });
   });
 
   test("without Weft in the PATH", async () => {

@@ -146,8 +146,7 @@ export interface SandboxRequest extends SessionRequest {
  * must be the same too. A laptop whose address has changed needs no replacement, because its silent session has stopped serving.
  */
 export function replaces({ service, serves, origin }: SandboxRequest, earlier: Pick<Sandbox__Output, "service" | "labels">): boolean {
-  // Sessions of earlier versions have no origin.
-  const isOwn = (earlier.labels[ORIGIN_LABEL] ?? origin) === origin;
+  const isOwn = earlier.labels[ORIGIN_LABEL] === origin;
   return isOwn && (earlier.service === service || earlier.labels[SERVES_LABEL] === serves);
 }
 

@@ -61,7 +61,6 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: []; ch
   #timer: NodeJS.Timeout | undefined;
   /** Whether a local client has come since the last login began. */
   #isAsked = false;
-  #canHostWait = false;
   /** How many local clients wait for a session. */
   #clients = 0;
   /** Why the host doesn't give a session with the service. Empty: no reason is known. */
@@ -245,8 +244,6 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: []; ch
     } catch (error) {
       if (attempt.signal.aborted) return;
       const reason = error instanceof SshError ? error.reason : "failed";
-      // An earlier version, to which the host may have returned, refuses the option in one of these ways.
-      if (reason === "missing" || reason === "refused") this.#canHostWait = false;
       const mayBeService = reason !== "unreachable" && reason !== "login" && this.#noteServiceObstacle(isWhole, (error as Error).message);
       if (reason !== "unreachable" && !mayBeService) this.#turnedAway++;
       this.#pace.failed(performance.now(), reason !== "unreachable");
@@ -258,10 +255,9 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: []; ch
     }
   }
 
-  async #connect(wanted: Omit<Attempt, "waits">): Promise<Held> {
-    const { isFirst, isWhole } = wanted;
+  async #connect(attempt: Attempt): Promise<Held> {
+    const { isFirst, isWhole } = attempt;
     this.#pace.started(performance.now());
-    const attempt = { ...wanted, waits: this.#canHostWait };
     const held = { ...(await openSession(this.host, this.#options.login, attempt, () => this.#review())), isWhole };
     const { session, hello, over } = held;
     const noteNames = (names: readonly Name[]): void => {
@@ -269,7 +265,6 @@ export class Link extends EventEmitter<{ session: [LaptopSession]; names: []; ch
       this.emit("names");
     };
     if (isWhole) this.#hello = hello;
-    this.#canHostWait = hello.canWait === true;
     noteNames(hello.names);
     session.on("message", (message) => message.type === "names" && noteNames(message.names));
     this.#held.push(held);

@@ -2,7 +2,7 @@
 import { closeSync, openSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { race } from "../../base/waiting.ts";
-import { EXIT_REFUSED, SshError } from "../../remote/errors.ts";
+import { EXIT_REFUSED, SshError, tooOldError } from "../../remote/errors.ts";
 import type { SshHost } from "../../remote/host.ts";
 import { openLocalWeft } from "../../remote/local.ts";
 import { openWeft, type RemoteWeft, type SshOptions } from "../../remote/ssh.ts";
@@ -18,11 +18,10 @@ const SETTINGS = ["ServerAliveCountMax=4"];
 const AGAIN_SETTINGS = ["ConnectTimeout=10", "ControlPath=none"];
 
 export interface Attempt {
+  /** After the first, the host waits for its daemon, the network and the service, instead of failing. */
   readonly isFirst: boolean;
   /** Whether it asks for the service of --serve, if there is one. */
   readonly isWhole: boolean;
-  /** Whether the host should wait for its daemon, the network and the service, instead of failing. */
-  readonly waits: boolean;
   /** Ends the attempt. */
   readonly signal: AbortSignal;
   /** Gets what the host is waiting for. */
@@ -67,7 +66,7 @@ function reasonOf({ reason, message }: SshError, printed: string, host: string):
 /** Returns the logins of one command. */
 export function loginWith({ remote, ssh, words, request, print }: LoginOptions): Login {
   const again = [...AGAIN_SETTINGS, ...(canPrompt(ssh.env ?? process.env) ? [] : ["BatchMode=yes"])];
-  return async ({ isFirst, isWhole, waits, signal, onWaiting }, onError) => {
+  return async ({ isFirst, isWhole, signal, onWaiting }, onError) => {
     let [isReady, printed] = [false, ""];
     const note = (line: string): void => {
       if (line.startsWith(WAITING)) onWaiting(line.slice(WAITING.length));
@@ -78,7 +77,7 @@ export function loginWith({ remote, ssh, words, request, print }: LoginOptions):
       else if (isFirst) print(text);
       else for (const line of String(text).split(/\r?\n/)) note(line);
     };
-    const all = [...words, ...requestWords(isWhole ? request : { ...request, service: null }), ...(waits ? [WAIT_OPTION] : [])];
+    const all = [...words, ...requestWords(isWhole ? request : { ...request, service: null }), ...(isFirst ? [] : [WAIT_OPTION])];
     const options = { ...ssh, signal, onStderr, settings: [...SETTINGS, ...(isFirst ? [] : again)] };
     try {
       const weft = await (remote === null ? openLocalWeft(all, options) : openWeft(remote, all, options));
@@ -117,6 +116,10 @@ export async function openSession(host: string, login: Login, attempt: Attempt, 
   });
   const greeted = new Promise<Hello>((done) => session.on("message", (message) => message.type === "hello" && done(message)));
   const hello = await race([greeted, over.then(() => null)]);
-  if (hello !== null) return { session, hello, over };
-  throw new SshError("failed", `${host}: ${lastError() ?? `the session ended at once: ${errors.trim().split("\n")[0] || "try again"}`}`);
+  if (hello === null)
+    throw new SshError("failed", `${host}: ${lastError() ?? `the session ended at once: ${errors.trim().split("\n")[0] || "try again"}`}`);
+  if (hello.canWait) return { session, hello, over };
+  session.close();
+  await over;
+  throw tooOldError(host);
 }

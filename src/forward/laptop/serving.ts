@@ -44,13 +44,6 @@ export function refuseLoops(pairs: readonly PortPair[], { serving }: Hello): voi
   }
 }
 
-/** Says which clients the laptop misses from the start. */
-export function servingWarnings({ host, hello }: ServingHost, pairs: readonly PortPair[]): string[] {
-  if (pairs.length === 0 || hello.serving !== undefined) return [...(hello.warnings ?? [])];
-  const missed = `clients that have resolved ${pairs[0]!.name} already, such as nginx, and those of its containers' published ports`;
-  return [...(hello.warnings ?? []), `the version of Weft on ${host} doesn't redirect ${missed}: upgrade it`];
-}
-
 /** Returns the first of the ports at which nothing listens. */
 async function firstClosed(pairs: readonly PortPair[]): Promise<PortPair | undefined> {
   for (const pair of pairs) {
@@ -107,7 +100,7 @@ export function server(link: ServingHost, pairs: readonly PortPair[], say: (text
   const places = pairs.map((pair) => `${targetText(pair)} come to localhost:${pair.local}`).join(", and those to ");
   const redirected = `new connections to ${places}; open ones stay where they are`;
   return async (session) => {
-    const isMember = link.hello.serving?.isMember ?? true;
+    const isMember = link.hello.serving?.isMember === true;
     const used = new Set<PortPair>();
     let [said, missed] = ["", [] as readonly string[]];
     const note = (text: string): void => {

@@ -84,7 +84,7 @@ export class ForwardRig {
     this.#pipes = [stdin, stdout];
     const hello: Hello = {
       ...{ user: "anna", sandbox: "anna-3f2a", network: "shop", zone: "docker-3f2a", names: this.names },
-      ...{ service: null, servedByOther: null, takesAddresses: false, ...this.#grant },
+      ...{ service: null, servedByOther: null, takesAddresses: false, canWait: true, ...this.#grant },
     };
     const lookup = async (name: string): Promise<string[]> => {
       await this.targetAnswers;

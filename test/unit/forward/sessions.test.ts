@@ -5,7 +5,7 @@ const REQUEST = { user: "root", network: "shop", service: null, serves: "shop/ap
 
 test.each([
   ["from the same account and address", "shop/api", "me@192.0.2.7", true],
-  ["of an earlier version", "shop/api", undefined, true],
+  ["without an origin", "shop/api", undefined, false],
   ["for another service", "shop/web", "me@192.0.2.7", false],
   ["from another account", "shop/api", "pi@192.0.2.7", false],
   ["from another address", "shop/api", "me@2001:db8::7", false],

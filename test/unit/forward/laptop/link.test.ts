@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { untilAborted } from "../../../../src/base/waiting.ts";
 import { Link } from "../../../../src/forward/laptop/link.ts";
-import type { Login } from "../../../../src/forward/laptop/login.ts";
+import { type Login, openSession } from "../../../../src/forward/laptop/login.ts";
 import type { FromLaptop, ToLaptop } from "../../../../src/forward/protocol.ts";
 import { Wire } from "../../../../src/forward/wire.ts";
 import { SshError } from "../../../../src/remote/errors.ts";
@@ -24,7 +24,7 @@ test.each(["waits", "fails"])("a client gets a session without the service if th
       throw new SshError("failed", GONE);
     }
     const [stdin, stdout] = [new PassThrough(), new PassThrough()];
-    new Wire<FromLaptop, ToLaptop>(stdin, stdout, 4096).send({ type: "hello", ...HELLO, service: isWhole ? "api" : null });
+    new Wire<FromLaptop, ToLaptop>(stdin, stdout, 4096).send({ type: "hello", ...HELLO, canWait: true, service: isWhole ? "api" : null });
     return { child: { stdin, stdout }, ended: Promise.resolve(0), release() {} } as unknown as RemoteWeft;
   };
   const stopped = new AbortController();
@@ -41,4 +41,13 @@ test.each(["waits", "fails"])("a client gets a session without the service if th
   expect((await link.session())?.isClosed).toBe(false);
   expect(asked).toEqual([true, true, false]);
   expect(said.slice(-2)).toEqual(["connected to db-1 again", `api isn't redirected: ${GONE}`]);
+});
+
+test("refuses a host that is too old, and ends its session", async () => {
+  const [stdin, stdout] = [new PassThrough(), new PassThrough()];
+  new Wire<FromLaptop, ToLaptop>(stdin, stdout, 4096).send({ type: "hello", ...HELLO, service: null } as unknown as ToLaptop);
+  const login: Login = async () => ({ child: { stdin, stdout }, ended: Promise.resolve(0), release() {} }) as unknown as RemoteWeft;
+  const attempt = { isFirst: true, isWhole: true, signal: new AbortController().signal, onWaiting() {} };
+  await expect(openSession("db-1", login, attempt, () => {})).rejects.toThrow("Weft on db-1 is too old for this program");
+  expect(stdin.writableEnded || stdin.destroyed).toBe(true);
 });
