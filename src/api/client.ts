@@ -3,6 +3,8 @@
 //
 // Calls have no time limit, but connecting has one, because gRPC would wait forever for a server that doesn't answer. For a daemon on
 // another host, that time starts after the login. All calls share one ssh, and the first call after its end starts another.
+//
+// Each connection begins by asking for the daemon's version, so a daemon that is too old gets no other call (version-check.ts).
 import { Client, connectivityState, type ServiceError, status } from "@grpc/grpc-js";
 import { invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { onAbort, unlessAborted } from "../base/waiting.ts";
@@ -15,6 +17,7 @@ import { credentialsFor } from "./channel-credentials.ts";
 import { type MethodsOf, type RequestOf, type ResponseOutOf, SERVICES, type Services } from "./proto.ts";
 import { fromStatus } from "./status.ts";
 import { unreachable } from "./unreachable.ts";
+import { requireSupported } from "./version-check.ts";
 
 interface Definition {
   readonly path: string;
@@ -43,6 +46,8 @@ interface Channel {
   readonly address: ChannelAddress;
   /** Null: the daemon is on this host. */
   readonly tunnel: Tunnel | null;
+  /** Whether the daemon's version has passed the check. */
+  isChecked?: boolean;
 }
 
 /** Large tables come in chunks far smaller than this. */
@@ -61,6 +66,8 @@ const grpcClient = (address: ChannelAddress): Client =>
     "grpc.initial_reconnect_backoff_ms": RECONNECT_MS,
     "grpc.max_reconnect_backoff_ms": RECONNECT_MS,
   });
+
+const isConnected = ({ client }: Channel): boolean => client.getChannel().getConnectivityState(false) === connectivityState.READY;
 
 export class ApiClient {
   readonly #daemon: string | RemoteDaemon;
@@ -86,12 +93,54 @@ export class ApiClient {
     service: S,
     method: M,
     request: RequestOf<Methods<S>[M]>,
-    { signal, greetingMs = this.#greetingMs }: CallOptions = {},
+    options: CallOptions = {},
   ): Promise<ResponseOutOf<Methods<S>[M]>> {
+    options.signal?.throwIfAborted();
+    // `weft version` also shows a daemon that is too old.
+    const isVersion = service === "node" && method === "Version";
+    const channel = isVersion ? await this.#open(options.signal) : (this.#checked() ?? (await this.#check(options)));
+    return await this.#unary(channel, service, method, request, options);
+  }
+
+  /** Throws unless the daemon answers, and has a version that this program works with. */
+  async connect(options: CallOptions = {}): Promise<void> {
+    await this.#check(options);
+  }
+
+  /** Returns undefined if the version has to be checked first. After a lost connection, another daemon may answer. */
+  #checked(): Channel | undefined {
+    const channel = this.#current();
+    return channel?.isChecked && isConnected(channel) ? channel : undefined;
+  }
+
+  async #check(options: CallOptions): Promise<Channel> {
+    const channel = await this.#open(options.signal);
+    const { version } = await this.#unary(channel, "node", "Version", {}, options);
+    requireSupported(version, this.#name);
+    channel.isChecked = true;
+    return channel;
+  }
+
+  /** Logs in if that is needed. Throws the signal's reason. */
+  async #open(signal: AbortSignal | undefined): Promise<Channel> {
     signal?.throwIfAborted();
-    const { path, requestSerialize, responseDeserialize } = this.#definition(service, method);
     const channel = this.#current() ?? (await unlessAborted(this.#loggedIn(), signal));
     if (channel === null) throw signal?.reason;
+    // Whichever call connects again, the next one has to check.
+    if (!isConnected(channel)) channel.isChecked = false;
+    return channel;
+  }
+
+  async #unary<S extends keyof Services, M extends keyof Methods<S> & string>(
+    channel: Channel,
+    service: S,
+    method: M,
+    request: RequestOf<Methods<S>[M]>,
+    { signal, greetingMs = this.#greetingMs }: CallOptions,
+  ): Promise<ResponseOutOf<Methods<S>[M]>> {
+    signal?.throwIfAborted();
+    if (this.#closed.signal.aborted) throw this.#closedError();
+    const { path, requestSerialize, responseDeserialize } = this.#definition(service, method);
     return await new Promise((done, fail) => {
       const call = channel.client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request as unknown, (error, response) => {
         const late = greeting();
@@ -116,14 +165,15 @@ export class ApiClient {
     const { path, requestSerialize, responseDeserialize } = this.#definition(service, method);
     const isAborted = (): boolean => signal?.aborted === true;
     if (isAborted()) return;
-    let channel: Channel | null;
+    let channel: Channel;
     try {
-      channel = this.#current() ?? (await unlessAborted(this.#loggedIn(), signal));
+      channel = this.#checked() ?? (await this.#check({ signal }));
     } catch (error) {
       if (isAborted()) return;
       throw error;
     }
-    if (channel === null) return;
+    if (isAborted()) return;
+    if (this.#closed.signal.aborted) throw this.#closedError();
     const call = channel.client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request as unknown);
     const greeting = this.#watch(channel, call, this.#greetingMs);
     const detach = onAbort(signal, () => call.cancel());
@@ -204,11 +254,11 @@ export class ApiClient {
   }
 
   /** Cancels the call if the server doesn't greet in time. Returns a function to call when the call ends; it returns that error. */
-  #watch({ client }: Channel, call: { cancel(): void }, ms: number): () => WeftError | undefined {
+  #watch(channel: Channel, call: { cancel(): void }, ms: number): () => WeftError | undefined {
     let late: WeftError | undefined;
     this.#calls.add(call);
     const timer = setTimeout(() => {
-      if (client.getChannel().getConnectivityState(false) === connectivityState.READY) return;
+      if (isConnected(channel)) return;
       // The connection was accepted, possibly only by the kernel, and nothing has come since.
       late = unavailable(
         `${this.#name} hasn't answered for ${ms / 1000} s: it is still starting, stopped or stuck, or another program listens there; see \`systemctl status weft\`, or set the right socket with --socket`,

@@ -42,11 +42,11 @@ function daemonOf(options: ConnectOptions): string | RemoteDaemon {
   return chosen === null ? localSocketPath(socket, process.env) : { host: chosen };
 }
 
-/** Connects to a daemon, and resolves once it has answered. A call after a lost connection connects again. Throws WeftError. */
+/** Resolves once a daemon has answered that is new enough. A call after a lost connection connects again. Throws WeftError. */
 export async function connect(options: ConnectOptions = {}): Promise<Weft> {
   const client = new ApiClient(daemonOf(options), undefined, "connect({ host })");
   try {
-    await client.call("node", "Version", {}, { signal: options.signal });
+    await client.connect({ signal: options.signal });
   } catch (error) {
     client.close();
     throw error;

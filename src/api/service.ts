@@ -15,6 +15,7 @@ import type {
 } from "../controller/types.ts";
 import type { DoorAdmin } from "../doors/doors.ts";
 import { bareAddress } from "../net/text.ts";
+import { KNOWN_OPTIONS } from "../previous-release/calls.ts";
 import { passwordsOf } from "../records/domains.ts";
 import { idleLabels, refuseListLabels } from "../records/idle-labels.ts";
 import { shownServiceName } from "../records/projects.ts";
@@ -218,9 +219,8 @@ export function serviceHandlers(controller: Controller, doors: Pick<DoorAdmin, "
       return { service: withIdleLabels(await changed(await controller.services.create(wanted), request.domains.length > 0), labels) };
     },
     async List({ filters, brief }) {
-      const known = { knowsDomainOptions: true, knowsRequestOptions: true };
-      if (brief) return { services: selected(controller.services.summarize(), filters).map(briefMessage), ...known };
-      return { services: selected(await controller.services.list(), filters).map(message), ...known };
+      if (brief) return { services: selected(controller.services.summarize(), filters).map(briefMessage), ...KNOWN_OPTIONS };
+      return { services: selected(await controller.services.list(), filters).map(message), ...KNOWN_OPTIONS };
     },
     async Inspect({ service, memberFilters }) {
       const view = await controller.services.inspect(service);

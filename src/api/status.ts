@@ -6,7 +6,6 @@ import { Metadata, type ServiceError, type StatusObject, status } from "@grpc/gr
 import { ERROR_CODES, type ErrorCode, WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { phraseOf, render } from "../base/phrase.ts";
-import { factsOfOlderHost } from "../diagnostics/sentences.ts";
 
 const ERROR_CODE_TRAILER = "weft-error-code";
 /** The error's facts and phrase, as JSON. Only Weft reads it. */
@@ -49,10 +48,10 @@ function valuesOf({ facts, phrase, message }: WeftError): string {
   return JSON.stringify({ facts, ...(!isPlain && { phrase }) });
 }
 
-/** `values`: empty from an earlier version. Values that can't be read are left out. */
+/** Values that can't be read are left out. */
 function restored(code: ErrorCode, message: string, values: string): WeftError {
   try {
-    const { facts, phrase = message } = values === "" ? { facts: factsOfOlderHost(message) } : JSON.parse(values);
+    const { facts, phrase = message } = JSON.parse(values);
     return new WeftError(code, render(phraseOf(phrase)) === message ? phrase : message, { facts });
   } catch {
     return new WeftError(code, message);

@@ -27,8 +27,11 @@ export interface Facts {
   readonly overlaps?: string | undefined;
   /** Addresses that this host has published, and that belong to others. `network` is a name. */
   readonly disputed?: readonly { readonly address: string; readonly network: string }[];
-  /** "simd": the CPU lacks instructions that the daemon needs (cpu.ts). "call": the daemon is of a version without this call. */
-  readonly missing?: "daemon" | "object" | "simd" | "call";
+  /**
+   * "simd": the CPU lacks instructions that the daemon needs (cpu.ts). "call": the daemon is of a version without this call. "version": it
+   * is too old for any call.
+   */
+  readonly missing?: "daemon" | "object" | "simd" | "call" | "version";
 }
 
 type Message = string | Phrase;

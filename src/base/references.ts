@@ -3,8 +3,7 @@
 // A reference may be the start of an id, as in Docker. But `db` and `b` are hexadecimal too, so once the object with that name is gone,
 // they would mean any other one whose id starts with them. Whatever changes something therefore needs six digits.
 //
-// "name:web" means only a name. The mark is part of the text, and no field of a request, because older daemons ignore unknown fields. They
-// find nothing for this text, since names and ids have no colon.
+// "name:web" means only a name. Names and ids have no colon, so the mark is part of neither.
 import { notFound } from "./errors.ts";
 
 const MARK = "name:";

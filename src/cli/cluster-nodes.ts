@@ -9,7 +9,6 @@ import { shortId } from "../base/text.ts";
 import { bracketed } from "../net/text.ts";
 import { DOOR_LABEL } from "../records/doors.ts";
 import { pathText } from "./cluster-state.ts";
-import { daemonIgnoresDeploy } from "./cluster-tokens.ts";
 import { addCommand, addGroup, collect } from "./command.ts";
 import { removalWarnings } from "./data-owners.ts";
 import { withoutEmpty } from "./documents.ts";
@@ -263,7 +262,6 @@ function registerUpdate(parent: Command, host: CliRun): void {
       if (availability === "" && role === "" && (door ?? deploy) === undefined && labelAdd === undefined && labelRm.length === 0) {
         throw new UsageError("nothing to change: use --availability, --deploy, --door, --label-add, --label-rm or --role");
       }
-      if (deploy !== undefined && (await findToChange(session, node!)).deploy === "") throw daemonIgnoresDeploy();
       const { warnings } = await session.client.call("cluster", "UpdateNode", { node: node!, ...changes });
       session.reportWarnings(warnings);
       session.print(`${node}\n`);

@@ -32,7 +32,7 @@ export function clusterStateText({ state, role, follows, currentAt }: ClusterSta
   return `following ${follows}${last === null ? "" : `, up to date as of ${last}`}`;
 }
 
-/** "direct", "by db-1", "none", "direct (TCP)"; empty: unknown, for example because the daemon is too old to report it. */
+/** "direct", "by db-1", "none", "direct (TCP)"; empty: unknown. */
 export function pathText(path: NodeWay__Output | null): string {
   if (path === null) return "";
   return `${path.kind === "relayed" ? `by ${path.by}` : path.kind}${path.overTcp ? " (TCP)" : ""}`;

@@ -2,7 +2,6 @@
 // created.
 import type { Command } from "commander";
 import type { JoinToken__Output } from "../api/generated/weft/v1/JoinToken.ts";
-import { forbidden, type WeftError } from "../base/errors.ts";
 import { addCommand, addGroup, integer } from "./command.ts";
 import type { CliRun } from "./session.ts";
 import { ago, roughly } from "./text.ts";
@@ -16,10 +15,6 @@ const quoted = (word: string): string => (/^[\w.:-]+$/.test(word) ? word : `'${w
 /** Returns the command that joins another host. */
 export const joinLine = (token: string, managers: readonly string[]): string =>
   ["weft cluster join --token", token, ...managers.map(quoted)].join(" ");
-
-/** A daemon of an earlier version ignores the fields of a request that it doesn't know. */
-export const daemonIgnoresDeploy = (): WeftError =>
-  forbidden("--deploy would have no effect, because the daemon has an earlier version of Weft: upgrade its host, and restart the daemon");
 
 const row = (token: JoinToken__Output) => ({
   ID: token.id,
@@ -68,10 +63,6 @@ function registerCreate(parent: Command, host: CliRun, role: string): void {
     async run(session, _, { ttl = "24h", uses = 0, deploy = false }) {
       const ttlS = lifetimeS("--ttl", ttl) ?? -1;
       const { token, info, managerAddresses } = await session.client.call("cluster", "CreateToken", { role, ttlS, uses, deploy });
-      if (deploy && !info!.deploy) {
-        await session.client.call("cluster", "RemoveToken", { token: info!.id });
-        throw daemonIgnoresDeploy();
-      }
       if (session.quiet) {
         session.print(`${token}\n`);
         return;

@@ -9,7 +9,7 @@ export interface OwnedData {
   readonly projectHosts: readonly string[];
 }
 
-/** The host's services for which no other host's copy answers. A daemon of an earlier version knows none. */
+/** The host's services for which no other host's copy answers. They only cause warnings, so a failed call doesn't fail the command. */
 export async function dataOwnedBy(session: CliSession, host: string): Promise<OwnedData[]> {
   const { projects } = await session.client.call("project", "List", {}).catch(() => ({ projects: [] }));
   return projects.flatMap(({ name, hosts, owners }) =>

@@ -31,12 +31,9 @@ const isEgress = ({ network }: Pick<SandboxEndpoint__Output, "network">): boolea
 
 type Named = Pick<Network__Output, "name" | "displayName" | "project">;
 
-/** The name that users know for a network or service. Daemons of earlier versions send none. */
-export const displayName = (one: Named): string => one.displayName || one.name;
-
 /** `Name` keeps Weft's own name, for scripts. */
 export const composeFields = (one: Named): { DisplayName: string; Project: string } => ({
-  DisplayName: displayName(one),
+  DisplayName: one.displayName,
   Project: one.project,
 });
 
@@ -205,7 +202,7 @@ function statusText({ program, engine, asleepSince, state }: Sandbox__Output, no
 /** Go's zero time, which Docker prints where there is none. */
 const NO_TIME = "0001-01-01T00:00:00Z";
 
-/** An engine's container exists as long as it is running. A daemon of an earlier version reports no `state`. */
+/** An engine's container exists as long as it is running. */
 const processState = ({ program, engine, state }: Sandbox__Output): string =>
   engine === "" && state !== "running" ? (program?.state ?? "created") : "running";
 
@@ -306,7 +303,7 @@ export function sandboxRow(sandbox: Sandbox__Output, nowMs: number) {
     Names: sandbox.name,
     ...containerFields(sandbox),
     Networks: networks(({ name }) => name),
-    DisplayNetworks: networks(displayName),
+    DisplayNetworks: networks(({ displayName }) => displayName),
     Addresses: addresses.join(", "),
     Ports: portsText(sandbox),
     Command: JSON.stringify(sandbox.program?.argv.join(" ") ?? ""),

@@ -3,15 +3,13 @@
 import { domainRequest } from "../api/domain-messages.ts";
 import type { Domain } from "../api/generated/weft/v1/Domain.ts";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
-import { forbidden, WeftError } from "../base/errors.ts";
+import { WeftError } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { decodeText, textLines } from "../base/text-input.ts";
 import {
   domainText,
   FIRST_PRIVATE_ENDINGS,
   hasEnding,
-  hasLaterOptions,
-  hasRequestOptions,
   isPrivateName,
   parseDomains,
   parseStoredDomains,
@@ -39,18 +37,13 @@ function domains(texts: readonly string[], parse: typeof parseDomains): Domain[]
   }
 }
 
-/** Throws if the daemon would ignore an option. */
-export async function addedDomains(session: CliSession, texts: readonly string[] = []): Promise<Domain[]> {
+/** Parses the domains to add, and reports an http:// that has no effect. */
+export function addedDomains(session: CliSession, texts: readonly string[] = []): Domain[] {
   const added = domains(texts, parseDomains);
   const parsed = texts.flatMap(parseDomains);
   const upgraded = upgradedPlaces(texts.join(" "), parsed);
   if (upgraded.length > 0 && !session.quiet)
     session.report(`http:// has no effect, so ${someOf(upgraded)} will redirect to HTTPS: to serve plain HTTP, add the option plain`);
-  if (!parsed.some((domain) => hasLaterOptions(domain) || hasRequestOptions(domain))) return added;
-  const { knowsDomainOptions, knowsRequestOptions } = await session.client.call("service", "List", { brief: true });
-  const later = parsed.find((one) => (hasLaterOptions(one) && !knowsDomainOptions) || (hasRequestOptions(one) && !knowsRequestOptions));
-  if (later !== undefined)
-    throw forbidden(`the daemon's version of Weft would ignore the options of ${domainText(later)}: upgrade and restart the daemon`);
   return added;
 }
 

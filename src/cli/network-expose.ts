@@ -2,7 +2,6 @@
 import type { Command } from "commander";
 import { isIpv6 } from "../net/text.ts";
 import { addCommand, collectList } from "./command.ts";
-import { displayName } from "./documents.ts";
 import type { CliRun } from "./session.ts";
 
 export function registerExpose(parent: Command, host: CliRun): void {
@@ -24,7 +23,7 @@ export function registerExpose(parent: Command, host: CliRun): void {
         from.length === 0
           ? ["All clients with a route to this host", ". To limit that, repeat the command with --from 192.0.2.0/24"]
           : [network!.exposedTo.join(" and "), ""];
-      const where = network!.scope === "global" ? ` of all hosts on ${displayName(network!)}` : ` on ${displayName(network!)}`;
+      const where = network!.scope === "global" ? ` of all hosts on ${network!.displayName}` : ` on ${network!.displayName}`;
       const lines = routes.map(
         ({ destination, gateway }) => `    ip ${isIpv6(gateway) ? "-6 " : ""}route add ${destination} via ${gateway}\n`,
       );
@@ -48,7 +47,7 @@ export function registerHide(parent: Command, host: CliRun): void {
     run: (session, references) =>
       session.forEach(references, async (reference) => {
         const { network } = await session.client.call("network", "Hide", { network: reference });
-        session.print(`${displayName(network!)}\n`);
+        session.print(`${network!.displayName}\n`);
       }),
   });
 }

@@ -4,7 +4,7 @@ import { pruneMatcher } from "../api/lists.ts";
 import { notFound, WeftError } from "../base/errors.ts";
 import { addCommand, addGroup, collect, collectList } from "./command.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
-import { displayName, networkDocument, networkRow } from "./documents.ts";
+import { networkDocument, networkRow } from "./documents.ts";
 import { ReportedError } from "./errors.ts";
 import { registerCreate } from "./network-create.ts";
 import { registerExpose, registerHide } from "./network-expose.ts";
@@ -67,7 +67,7 @@ function registerRemove(parent: Command, host: CliRun): void {
       session.forEach(references, async (reference) => {
         try {
           const { network } = await session.client.call("network", "Remove", { network: reference });
-          session.print(`${displayName(network!)}\n`);
+          session.print(`${network!.displayName}\n`);
         } catch (error) {
           if (!force || !(error instanceof WeftError) || error.code !== "NOT_FOUND") throw error;
         }
@@ -89,7 +89,7 @@ async function prune(session: CliSession, { filter = [], force }: { readonly for
   }
   const { networks } = await session.client.call("network", "Prune", { filters: filter });
   if (session.format === "json") session.print(`${JSON.stringify({ NetworksDeleted: networks.map(({ name }) => name) })}\n`);
-  else if (networks.length > 0) session.print(`Deleted Networks:\n${networks.map((one) => `${displayName(one)}\n`).join("")}\n`);
+  else if (networks.length > 0) session.print(`Deleted Networks:\n${networks.map((one) => `${one.displayName}\n`).join("")}\n`);
 }
 
 function registerPrune(parent: Command, host: CliRun): void {

@@ -62,8 +62,7 @@ const statusDocument = (status: StatusResponse__Output) => ({
   LeasesWaiting: status.leasesWaiting,
   Crypto: status.crypto,
   CryptoReason: status.cryptoReason,
-  // Null: the daemon is too old for clusters.
-  Cluster: status.cluster === null ? null : clusterDocument(status.cluster),
+  Cluster: clusterDocument(status.cluster!),
   Warnings: status.warnings,
   Notes: status.notes,
   Diagnostics: diagnosticsIn(status).map(diagnosticDocument),
@@ -130,14 +129,14 @@ function relayingText({ mbit, pairs, bytes, beyondLimit }: Relaying__Output): st
   return `up to ${mbit} Mbit/s for hosts that can't reach each other: ${used}`;
 }
 
-/** Notes come first. A daemon of an earlier version has no codes. */
+/** Notes come first. */
 function warningLines(status: StatusResponse__Output): [string, string][] {
   const all = diagnosticsIn(status);
   const line = ({ hosts, message, code }: Diagnostic__Output): string =>
     `${hosts.length === 0 ? "" : `on ${someOf(hosts)}: `}${message} [${code}]`;
   const of = (severity: string): Diagnostic__Output[] => all.filter((one) => one.severity === severity);
-  const notes = all.length === 0 ? status.notes : of("note").map(line);
-  const warnings = all.length === 0 ? status.warnings : causesFirst([...of("error"), ...of("warning")]).map(line);
+  const notes = of("note").map(line);
+  const warnings = causesFirst([...of("error"), ...of("warning")]).map(line);
   return [...notes.map((text): [string, string] => ["note", text]), ...warnings.map((text): [string, string] => ["warning", text])];
 }
 
@@ -208,7 +207,6 @@ function registerStatus(program: Command, host: CliRun): void {
     ],
     async run(session, _, flags) {
       const status = await waitUntilServing(session, flags.wait === undefined ? 0 : durationMs(flags.wait), flags.cluster ?? false);
-      if (flags.cluster && status.clusterHosts === 0) throw unavailable("the daemon is too old for --cluster: upgrade and restart it");
       session.printObject(statusDocument(status), () => facts(statusLines(status)));
     },
   })
@@ -240,9 +238,10 @@ function registerVersion(program: Command, host: CliRun): void {
   });
 }
 
-/** ", commit 3a60ed009806 of 2026-12-21"; empty: unknown, or the daemon is too old to report it. */
+/** ", commit 3a60ed009806 of 2026-12-21"; empty: unknown. */
 const commitText = (commit: string, time: string): string => (commit === "" ? "" : `, commit ${commit} of ${time.slice(0, 10)}`);
 
+/** Also describes a daemon that is too old for all other calls, and leaves some fields empty. */
 const versionText = ({
   version,
   nodeVersion,
@@ -255,9 +254,7 @@ const versionText = ({
 }: VersionResponse__Output): string =>
   `${version} (Node ${nodeVersion}, ${kernelName || "Linux"} ${kernel} ${architecture}, engine ABI ${engineAbi}${commitText(gitCommit, buildTime)})`;
 
-/** Empty for a daemon that is too old to report it. */
 function knownFlowsLines({ knownFlows, knownFlowsReason, knownFlowsExceptions }: InfoResponse__Output): [string, string][] {
-  if (knownFlows === "") return [];
   if (knownFlows !== "kernel") return [["known flows", `by the engine: ${knownFlowsReason}`]];
   const reasons = [...new Set(knownFlowsExceptions.map(({ reason }) => reason))];
   return [

@@ -14,7 +14,7 @@ import type { CliSession } from "./session.ts";
 export async function teammateWarnings({ client }: CliSession, network: string, { ingress }: Policy, to: string): Promise<string[]> {
   const selectors = (ingress?.rules ?? []).flatMap(({ peers = [] }) => peers.flatMap(({ sandboxes }) => sandboxes ?? []));
   if (selectors.length === 0) return [];
-  // Earlier daemons lack the call, and applying the policy reports any other failure.
+  // Applying the policy reports a failure.
   const names = await namesOn(client, network).catch(() => []);
   const target = to.includes("=") ? "NAME:PORT" : to;
   return selectors.flatMap(({ name = "", labels = {} }) => {

@@ -6,7 +6,7 @@ import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { shortId } from "../base/text.ts";
 import { parseHealth } from "../records/service-texts.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
-import { composeFields, displayName } from "./documents.ts";
+import { composeFields } from "./documents.ts";
 import { addedDomains, announceDomains, DOMAIN_FORM, domainFields, lostRestrictions, passwords, removedDomains } from "./domain-flags.ts";
 import { UsageError } from "./errors.ts";
 import { createServiceIfMissing } from "./if-missing.ts";
@@ -110,7 +110,7 @@ function serviceRow(service: Service__Output) {
     Members: `${countServing(service)}/${service.members.length}`,
     Sleep: sleepersText(service, Date.now()),
     Networks: service.networks.map(({ network }) => network!.name).join(", "),
-    DisplayNetworks: service.networks.map(({ network }) => displayName(network!)).join(", "),
+    DisplayNetworks: service.networks.map(({ network }) => network!.displayName).join(", "),
     Addresses: addresses.join(", "),
     Ports: briefPorts(service),
     CreatedAt: service.createdAt,
@@ -234,7 +234,7 @@ function registerCreate(parent: Command, host: CliRun): void {
         );
       }
       if (flags.auth === "") throw new UsageError("--auth is empty: write http://SERVICE[:PORT][/PATH]");
-      const added = await addedDomains(session, flags.domain);
+      const added = addedDomains(session, flags.domain);
       const request: CreateServiceRequest = {
         name,
         networks: (flags.network ?? []).map(network),
@@ -421,7 +421,7 @@ function registerUpdate(parent: Command, host: CliRun): void {
           ? null
           : health({ ...rest, ...(given && { health: given }) }, before ? (await inspect(session, reference!)).health : null);
       if (flags.auth === "") throw new UsageError("--auth is empty: write http://SERVICE[:PORT][/PATH], or use --no-auth");
-      const added = await addedDomains(session, flags.domainAdd);
+      const added = addedDomains(session, flags.domainAdd);
       const former = added.length === 0 ? [] : (await inspect(session, reference!)).domains;
       const settings = Object.entries(settingLabels(flags));
       const { service } = await session.client.call("service", "Update", {

@@ -181,7 +181,7 @@ async function runAsRoot({ client, socketPath }: CliSession, words: readonly str
       return await lendStreams((path) => client.call("node", "StartSession", { socketPath: path, words: [...words] }));
     } catch {
       if ((await client.call("node", "Info", {})).portable) throw new SshError("refused", NOT_PORTABLE);
-      // The running daemon is older than this command, or doesn't see this login's /tmp.
+      // The running daemon may not see this login's /tmp.
     }
   }
   return await rerunAsRoot(socketPath, [SESSION_COMMAND, ...words]);

@@ -12,7 +12,7 @@ import { ownUid } from "../system/folders.ts";
 import { channels } from "../system/local-channel.ts";
 import { addCommand, addGroup, collect, collectList, integer } from "./command.ts";
 import { withDhcpNotice } from "./dhcp-wait.ts";
-import { displayName, sandboxRow } from "./documents.ts";
+import { sandboxRow } from "./documents.ts";
 import { UsageError } from "./errors.ts";
 import {
   changedLists,
@@ -129,7 +129,7 @@ type Card = ReturnType<typeof document>["Cards"][number];
 function words(sandbox: Sandbox__Output): string {
   const { Cards: cards, Monitor } = document(sandbox);
   const places = cardsOf(sandbox).map(
-    ({ endpoint, network }) => `${addresses(endpoint!).join(" and ") || "no address"} on ${displayName(network!)}`,
+    ({ endpoint, network }) => `${addresses(endpoint!).join(" and ") || "no address"} on ${network!.displayName}`,
   );
   const usages = sandbox.machine?.taps ? tapUsages(cards) : socketUsages(cards);
   if (sandbox.service && Monitor !== "") usages.push(["QEMU also needs this if the service has --sleep", `  ${monitorWords(Monitor)}`]);

@@ -16,7 +16,7 @@ import { type Config as SchemaConfig, SETTINGS, schema, valueText } from "./sche
 export interface Config extends SchemaConfig {
   /** The file that the settings come from; null: none was read. */
   readonly file: string | null;
-  /** Mistakes in that file with which earlier versions have started, so that this one has to. Or why a copy is used instead. */
+  /** Mistakes in that file that don't keep the daemon from starting. Or why a copy is used instead. */
   readonly warnings: readonly Diagnostic[];
   /** What the file, the environment and the options have set, as the text of one file. */
   readonly given: string;

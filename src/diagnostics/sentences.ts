@@ -1,24 +1,5 @@
-// The only code that reads Weft's own sentences, in the two places where there is nothing else. test/unit/repository/diagnostics.test.ts
-// keeps it so.
-//
-//   hosts up to 0.3.0   send only an error's code and message, and a sentence for each port that they can't open
-//   Docker              stores only the text of a plugin's refusal, as the reason why a container didn't start
-import type { Facts } from "../base/errors.ts";
-
-/** Returns what a newer host would have sent with this error. */
-export function factsOfOlderHost(message: string): Facts {
-  const [, address, overlaps] =
-    /^Pool overlaps[^:]*: (\S+) .*?overlaps ([^;]*)/.exec(message) ?? /all of (\S+) are in use/.exec(message) ?? [];
-  const disputed = Array.from(message.matchAll(/ has (\S+) on network (\S+), which belongs to /g), (one) => ({
-    address: one[1]!,
-    network: one[2]!,
-  }));
-  return { address, overlaps, disputed };
-}
-
-/** Reads "8000/tcp: sandbox web uses it". */
-export const portReasonsOfOlderHost = (refused: readonly string[]): Record<string, string> =>
-  Object.fromEntries(refused.map((text) => [text.slice(0, text.indexOf(": ")), text.slice(text.indexOf(": ") + 2)]));
+// The only code that reads Weft's own sentences. Docker stores only the text of a plugin's refusal, as the reason why a container didn't
+// start, so there is nothing else to read.
 
 // How refusals begin that Docker may have stored, also from an earlier version. So these words never change.
 export const NO_MANAGER = "no manager of the cluster can be reached";

@@ -128,7 +128,7 @@ async function useCluster(api: Api, worker: Api, successor: Api): Promise<void> 
 }
 
 const refusedMethods = (api: Api): (() => Promise<unknown>)[] => [
-  () => api.network.expose({ network: "one" }),
+  () => api.network.expose({ network: "one", all: true }),
   () => api.sandbox.started({ sandbox: "vm" }),
   () => api.project.describe({ name: "shop" }),
   () => api.project.share({ name: "shop" }),

@@ -4,7 +4,6 @@
 // Each host has its own numbers and its own clock. The list has new numbers and this host's times.
 import { setImmediate as turn } from "node:timers/promises";
 import { invalidArgument } from "../../base/errors.ts";
-import { diagnosePackets } from "../../net/diagnosis.ts";
 import type { Connection, Connection__Output } from "../generated/weft/v1/Connection.ts";
 import type { ConnectionDrop } from "../generated/weft/v1/ConnectionDrop.ts";
 import type { ConnectionEnd__Output } from "../generated/weft/v1/ConnectionEnd.ts";
@@ -110,14 +109,11 @@ function shifted(time: string, { skewMs }: Feed): string {
   return skewMs === 0 || Number.isNaN(ms) ? time : new Date(ms).toISOString();
 }
 
-/** The server's host knows the cause best. Hosts with earlier versions only report the packets. */
+/** The server's host knows the cause best. */
 function diagnosisOf({ one }: Part, all: readonly Part[]): Connection__Output["diagnosis"] {
   if (one.summed) return one.diagnosis;
   if (one.serverBytes !== "0") return null;
-  const reported = all.find((part) => part.one.diagnosis && part.isServerHere)?.one.diagnosis ?? one.diagnosis;
-  if (reported || one.protocol !== "tcp" || one.older) return reported ?? null;
-  const [clientPackets, serverPackets, clientBytes] = [Number(one.clientPackets), Number(one.serverPackets), Number(one.clientBytes)];
-  return diagnosePackets({ clientPackets, serverPackets, clientBytes, serverBytes: 0, hasEnded: one.ended });
+  return all.find((part) => part.one.diagnosis && part.isServerHere)?.one.diagnosis ?? one.diagnosis ?? null;
 }
 
 export class Merger {

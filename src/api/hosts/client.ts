@@ -8,7 +8,6 @@ import { overlayAddress } from "../../cluster/node-places.ts";
 import type { Admission, FollowRequest, HostFacts, JoinRequest, ManagerLink, Standing } from "../../cluster/protocol.ts";
 import type { EndpointRow } from "../../cluster/rows.ts";
 import type { LocateAnswer, LocateRequest, PortsRequest, UseLink } from "../../cluster/wire.ts";
-import { portReasonsOfOlderHost } from "../../diagnostics/sentences.ts";
 import type { FaultLink } from "../../faults/across-hosts.ts";
 import { isIpv6 } from "../../net/text.ts";
 import type { PeerRole } from "../../trust/authority.ts";
@@ -252,8 +251,8 @@ export function connectPeer(address: string, identity: () => Identity, peer: Pee
       caller.call("peer", "Locate", { ...request, places: [...places], reached: reached === undefined ? "" : JSON.stringify(reached) }),
     takeOver: async (last) => void (await caller.call("peer", "TakeOver", last)),
     async refusedPorts(service, ports) {
-      const { reasons, refused, addresses } = await caller.call("peer", "RefusedPorts", { service, ports: JSON.stringify(ports) });
-      return { reasons: Object.keys(reasons).length > 0 ? reasons : portReasonsOfOlderHost(refused), addresses };
+      const { reasons, addresses } = await caller.call("peer", "RefusedPorts", { service, ports: JSON.stringify(ports) });
+      return { reasons, addresses };
     },
     usedSubnets: async (subnets) => (await caller.call("peer", "UsedSubnets", { subnets: [...subnets] })).uses,
     wake: async (sandbox, { by, ports }) => void (await caller.call("peer", "Wake", { sandbox, by, ports: [...ports] })),

@@ -1,4 +1,5 @@
 // The API's services as objects, over a client: that for a daemon, or that for a host in this process.
+import { forPreviousDaemon } from "../../previous-release/requests.ts";
 import type { ApiClient } from "../client.ts";
 import type { CallOptions, Services } from "../generated/library.ts";
 import { requestTypeOf, SERVICES } from "../proto.ts";
@@ -18,7 +19,7 @@ interface Client extends Pick<ApiClient, "closed" | "isRemote"> {
 function prepared(path: string, request: object): never {
   const name = requestTypeOf(path);
   checkRequest(name, request);
-  return withoutOpenings(name, request) as never;
+  return forPreviousDaemon(name, withoutOpenings(name, request) as object) as never;
 }
 
 function methodsOf(client: Client, service: keyof Services): object {

@@ -22,7 +22,7 @@ export interface Shown {
   readonly sinceS: number | undefined;
 }
 
-/** Earlier daemons don't have the call, and portable ones refuse it. If the daemon is gone, the stream of readings says so. */
+/** Portable daemons refuse the call. If the daemon is gone, the stream of readings says so. */
 async function listDomains(client: CliSession["client"]): Promise<MapDomain[]> {
   const { domains } = await client.call("domain", "List", {}).catch((error: unknown) => {
     if (error instanceof WeftError && ["UNAVAILABLE", "FORBIDDEN"].includes(error.code)) return { domains: [] };
@@ -35,7 +35,7 @@ async function listDomains(client: CliSession["client"]): Promise<MapDomain[]> {
   });
 }
 
-/** The history may be off, and earlier versions have none. The live map works without it, and says so. */
+/** The history may be off. The live map works without it, and says so. */
 async function readHistory(session: CliSession, { host, cluster, sinceS }: Shown): Promise<MapHistory> {
   try {
     const { answer, rows, limits } = await readPast(session, [], sinceS ?? WEEK_MS / 1000);

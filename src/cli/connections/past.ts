@@ -81,12 +81,12 @@ function limitsOf({ at, recordedFrom, gaps, overflowed, unseen }: ListHistoryRes
   ].filter((one) => one !== false);
 }
 
-/** What an empty answer can't rule out, even without gaps. Daemons of earlier versions record no sandboxes. */
+/** What an empty answer can't rule out, even without gaps. */
 function unwatched({ at, recordedFrom, sandboxesRecordedFrom: from }: ListHistoryResponse__Output, sinceS: number): string[] {
   const isLater = from > recordedFrom && Date.parse(at) - Date.parse(from) < sinceS * 1000;
   return [
-    `the history doesn't cover ${from === "" ? "sandboxes, virtual machines, " : ""}pods, podman's containers or the host's own programs`,
-    ...(from === "" ? [] : ["a sandbox that asks DNS servers itself, as on the network bridge, is only found by its servers' addresses"]),
+    "the history doesn't cover pods, podman's containers or the host's own programs",
+    "a sandbox that asks DNS servers itself, as on the network bridge, is only found by its servers' addresses",
     ...(isLater ? [`sandboxes and virtual machines are only recorded since ${localTime(from)}`] : []),
   ];
 }

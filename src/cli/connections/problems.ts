@@ -45,8 +45,7 @@ export class Problems {
     this.#isAsking = true;
     try {
       const { diagnostics, clusterDiagnostics, clusterHosts } = await this.#ask();
-      // Daemons up to 0.5.0 call nothing urgent.
-      const urgent = (clusterHosts > 0 ? clusterDiagnostics : diagnostics).filter((one) => one.urgent || isError(one));
+      const urgent = (clusterHosts > 0 ? clusterDiagnostics : diagnostics).filter((one) => one.urgent);
       // Containers have warnings for a moment while they start, so a new one must be in two answers.
       const warnings = urgent.filter((one) => !isError(one) && (this.#keys?.has(keyOf(one)) ?? true));
       this.#keys = new Set(urgent.map(keyOf));

@@ -67,7 +67,6 @@ export async function requireKeptRules(request: Request, config: Config, { netwo
     const owners = chosenAddresses(containers, name);
     const lost = subnets.filter((one) => !keptSubnetsOf(network).includes(one));
     const answer = await request.checkFirewall({ network: name, addresses: [...owners.keys()], subnets: lost });
-    if (answer === null) return;
     const { interfaceName, interfaceChains, addresses, zones } = answer;
     // A user who has changed the name in the files knows about it.
     const isNamed = Boolean(networksIn(config).get(key)?.driver_opts?.[NAME_OPTION]) && !spans(to);

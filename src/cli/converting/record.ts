@@ -1,12 +1,11 @@
-// What converting tells the daemon, and asks it about a network's options and the project's id. After an upgrade, the daemon may still be
-// of a version that has none of these calls. It then remembers nothing.
+// What converting tells the daemon, and asks it about a network's options and the project's id.
 
 import type { CheckFirewallRequest } from "../../api/generated/weft/v1/CheckFirewallRequest.ts";
 import type { CheckFirewallResponse__Output } from "../../api/generated/weft/v1/CheckFirewallResponse.ts";
 import type { CheckPortsRequest } from "../../api/generated/weft/v1/CheckPortsRequest.ts";
 import type { ClosingPorts__Output } from "../../api/generated/weft/v1/ClosingPorts.ts";
 import type { KeepRulesRequest } from "../../api/generated/weft/v1/KeepRulesRequest.ts";
-import { WeftError } from "../../base/errors.ts";
+import { ifPreviousDaemon } from "../../previous-release/calls.ts";
 import type { CliSession } from "../session.ts";
 
 export interface Conversion {
@@ -20,21 +19,14 @@ export interface Conversion {
   readonly composeVersion: string;
 }
 
-/** Rethrows all errors but that of a daemon without the call. */
-function ifOlderDaemon(error: unknown): null {
-  if (error instanceof WeftError && error.facts.missing === "call") return null;
-  throw error;
-}
-
 /** Null: this host remembers no conversion of the project. */
 export async function readConversion(session: CliSession, project: string): Promise<Conversion | null> {
-  const answer = await session.client.call("project", "GetConversion", { name: project }).catch(ifOlderDaemon);
-  return answer?.conversion ?? null;
+  return (await session.client.call("project", "GetConversion", { name: project })).conversion;
 }
 
 /** Reports whether the daemon closes one of the project's containers, because its allowlist has no Weft network. */
 export async function isClosed(session: CliSession, project: string): Promise<boolean> {
-  return (await session.client.call("project", "GetConversion", { name: project }).catch(ifOlderDaemon))?.closed ?? false;
+  return (await session.client.call("project", "GetConversion", { name: project })).closed;
 }
 
 /** Resolves once the record would survive a crash. Null forgets it. `keepClosed`: see SetConversionRequest. */
@@ -45,22 +37,22 @@ export async function recordConversion(
   keepClosed = false,
 ): Promise<void> {
   const message = conversion && { ...conversion, networks: [...conversion.networks] };
-  await session.client.call("project", "SetConversion", { name: project, conversion: message, keepClosed }).catch(ifOlderDaemon);
+  await session.client.call("project", "SetConversion", { name: project, conversion: message, keepClosed });
 }
 
 /** Tells the daemon what is about to be recreated, so that what is from before an upgrade keeps its rules. */
 export async function keepRules(session: CliSession, request: KeepRulesRequest): Promise<void> {
-  await session.client.call("project", "KeepRules", request).catch(ifOlderDaemon);
+  await session.client.call("project", "KeepRules", request).catch(ifPreviousDaemon);
 }
 
-/** Asks which firewall rules depend on what a network loses. Null: the daemon is too old to say. */
-export function checkFirewall(session: CliSession, request: CheckFirewallRequest): Promise<CheckFirewallResponse__Output | null> {
-  return session.client.call("project", "CheckFirewall", request).catch(ifOlderDaemon);
+/** Asks which firewall rules depend on what a network loses. */
+export function checkFirewall(session: CliSession, request: CheckFirewallRequest): Promise<CheckFirewallResponse__Output> {
+  return session.client.call("project", "CheckFirewall", request);
 }
 
-/** Asks which published ports the firewall would close. A daemon that is too old names none. */
+/** Asks which published ports the firewall would close. */
 export async function checkPorts(session: CliSession, request: CheckPortsRequest): Promise<ClosingPorts__Output[]> {
-  return (await session.client.call("project", "CheckPorts", request).catch(ifOlderDaemon))?.closing ?? [];
+  return (await session.client.call("project", "CheckPorts", request).catch(ifPreviousDaemon))?.closing ?? [];
 }
 
 /** See CheckProjectIdResponse in proto/weft/v1/project.proto. */
@@ -70,15 +62,10 @@ export interface IdAnswer {
   readonly refusal: string;
 }
 
-const WITHOUT_IDS: IdAnswer = { id: "", whyNone: "this host's daemon still runs an older Weft: restart it", refusal: "" };
-
 /** Asks which id the project may get on this host. */
 export async function checkId(session: CliSession, project: string): Promise<IdAnswer> {
-  return (await session.client.call("project", "CheckId", { name: project }).catch(ifOlderDaemon)) ?? WITHOUT_IDS;
+  return await session.client.call("project", "CheckId", { name: project });
 }
-
-/** The versions before `weft.ports.masquerade`. */
-const WITHOUT_OPTION = /^0\.[0-5]\./;
 
 /**
  * Returns why the network can't be created with `weft.ports.masquerade`, to follow "because", and null if it can. `name`: Docker's.
@@ -88,12 +75,6 @@ export async function masqueradeObstacle(
   session: CliSession,
   network: { readonly project: string; readonly name: string; readonly isForCluster: boolean },
 ): Promise<string | null> {
-  const { client } = session;
   const request = { project: network.project, network: network.name, forCluster: network.isForCluster };
-  const answer = await client.call("project", "CheckMasquerade", request).catch(ifOlderDaemon);
-  if (answer !== null) return answer.obstacle || null;
-  // Only a cluster could be in the way of a daemon that knows the option.
-  const { version } = await client.call("node", "Version", {});
-  const { state } = await client.call("cluster", "Status", {});
-  return state === "alone" && !WITHOUT_OPTION.test(version) ? null : "this host's daemon still runs an older Weft";
+  return (await session.client.call("project", "CheckMasquerade", request)).obstacle || null;
 }

@@ -22,8 +22,8 @@ export interface Request {
   readonly ask: Ask | null;
   /** Says why the network can't have `weft.ports.masquerade`. Null: it can. */
   masqueradeObstacle(network: NetworkChange): Promise<string | null>;
-  /** Asks the daemon which firewall rules depend on what a network loses. Null: it can't say. */
-  checkFirewall(request: CheckFirewallRequest): Promise<CheckFirewallResponse__Output | null>;
+  /** Asks the daemon which firewall rules depend on what a network loses. */
+  checkFirewall(request: CheckFirewallRequest): Promise<CheckFirewallResponse__Output>;
   /** Asks the daemon which published ports the firewall would close to other machines. */
   checkPorts(request: CheckPortsRequest): Promise<ClosingPorts__Output[]>;
   /** Asks the daemon which id the project may get. */

@@ -73,11 +73,9 @@ async function examine(session: CliSession, flags: Flags, check: (examined: Exam
     if (daemon instanceof WeftError) return await check({ settings, settingsError, unreadFile: null, daemon, host });
     const { stateDir, underlay, vxlanPort, configFile, resolvConf, dockerApi, dockerPlugin } = daemon.info;
     const isUnread = flags.config === undefined && file !== undefined && configFile !== undefined && configFile !== file;
-    // Earlier daemons don't tell these, and --config asks for a check of the file's.
+    // --config asks for a check of the file's.
     const told =
-      resolvConf === "" || flags.config !== undefined
-        ? {}
-        : { resolvConf, docker: { ...settings.docker, api: dockerApi, plugin: dockerPlugin || null } };
+      flags.config !== undefined ? {} : { resolvConf, docker: { ...settings.docker, api: dockerApi, plugin: dockerPlugin || null } };
     const inForce = { ...settings, ...told, stateDir, vxlanPort, underlayAddresses: underlay.map(({ address }) => address) };
     // With a secret in it, only root can read the file.
     const isPrivate = flags.config === undefined && (settingsError?.cause as NodeJS.ErrnoException | undefined)?.code === "EACCES";
@@ -95,7 +93,7 @@ async function examine(session: CliSession, flags: Flags, check: (examined: Exam
 
 /** Makes the daemon test its paths to the cluster's other hosts. Its warnings show the result. */
 async function testPorts(client: ApiClient): Promise<void> {
-  // Without a daemon, or with an older one, there is nothing to wait for.
+  // Without a daemon or a cluster, there is nothing to wait for.
   await within(systemTimers, PORTS_MS, client.call("cluster", "TestPorts", {})).catch(() => {});
 }
 
@@ -140,7 +138,6 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
   const keyed = allKeyed.filter(({ node }) => !excused.includes(node));
   const overlays = inspected.map((one) => overlayOf(one, members));
   const containers = sandboxes.flatMap(({ name, engine }) => (engine === "docker" ? name : []));
-  // An earlier daemon returns no lengths.
   const sendLengths: Answers["sendLengths"] = async (node, encrypted, lengths) =>
     (await client.call("cluster", "TestPorts", { node, encrypted, lengths: [...lengths] })).lengths;
   return { info, containers, peers: [...fixed, ...members], keyed, overlays, hosts: [...members, ...distant], sendLengths };

@@ -75,10 +75,7 @@ function findingOf(one: Diagnostic__Output): Finding {
 async function daemon({ daemon: answers, settings: { stateDir }, host }: Examined): Promise<Finding[] | null> {
   if (!(answers instanceof WeftError)) {
     // Monitors use the exit code, and a warning about one object may describe what its user wants.
-    const { diagnostics, warnings, objectWarnings, notes, acceptedWarnings } = answers.info.status!;
-    // A daemon of an earlier version only has sentences.
-    if (diagnostics.length === 0 && !acceptedWarnings)
-      return [...warnings, ...notes].map((text) => (objectWarnings.includes(text) || notes.includes(text) ? note : problem)(text, ""));
+    const { diagnostics, acceptedWarnings } = answers.info.status!;
     const findings = diagnostics.map(findingOf).sort((a, b) => Number(b.level === "problem") - Number(a.level === "problem"));
     if (!acceptedWarnings) return findings;
     const accepted = acceptedWarnings === 1 ? "1 warning is" : `${acceptedWarnings} warnings are`;
@@ -87,6 +84,8 @@ async function daemon({ daemon: answers, settings: { stateDir }, host }: Examine
   // The check of privileges says what to do.
   if (answers.code === "PERMISSION_DENIED" && !host.isRoot) return null;
   const [reason, remedy] = parted(answers.phrase);
+  // Such a daemon still forwards.
+  if (answers.facts.missing === "version") return [problem(reason, remedy)];
   const sandboxes = host.names(join(stateDir, "sandboxes")).length;
   // Before the first start, this is normal.
   if (sandboxes === 0 && answers.facts.missing === "daemon") return [note(`${reason}, so its networks and peers aren't checked`, remedy)];
@@ -156,7 +155,7 @@ async function namespaces({ daemon: answers, host }: Examined): Promise<Finding[
 
 const OWN_NAMESPACE = "/proc/self/ns/net";
 
-/** Reports whether the daemon runs in a different network namespace. Older daemons don't report where they are. */
+/** Reports whether the daemon runs in a different network namespace. */
 export function isElsewhere({ daemon: answers, host }: Examined): boolean {
   const theirs = answers instanceof WeftError ? "" : answers.info.networkNamespace;
   const own = host.link(OWN_NAMESPACE);

@@ -1,7 +1,5 @@
 // The course of `weft project data`: Compose resolves the files, Docker knows the images, and the daemon applies the rules.
-import type { PreviewDataRequest } from "../../api/generated/weft/v1/PreviewDataRequest.ts";
-import type { PreviewDataResponse__Output } from "../../api/generated/weft/v1/PreviewDataResponse.ts";
-import { hasCode, unavailable } from "../../base/errors.ts";
+import { unavailable } from "../../base/errors.ts";
 import { SERVES_HOST } from "../../base/platform.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { Docker } from "../compose/docker.ts";
@@ -11,17 +9,6 @@ import { reportOf } from "./report.ts";
 import { otherServices, requestFor, startingServices } from "./request.ts";
 import { reportText } from "./text.ts";
 import { hiddenLabelWarnings, missingWarnings, oldNetworkWarnings } from "./warnings.ts";
-
-async function askDaemon({ client }: CliSession, request: PreviewDataRequest): Promise<PreviewDataResponse__Output> {
-  try {
-    return await client.call("project", "PreviewData", request);
-  } catch (error) {
-    if (!hasCode(error, "UNAVAILABLE") || error.facts.missing !== "call") throw error;
-    throw unavailable(
-      "the daemon is too old to preview a project's data: upgrade and restart it. Until then, `weft project ls` shows the owners",
-    );
-  }
-}
 
 /** `compose`: the program with the project's options. */
 function upCommand(compose: string, { profiles, services }: UpOptions): string {
@@ -40,7 +27,7 @@ export async function showData(session: CliSession, options: UpOptions): Promise
   const { name, folder } = files.compose.invocation;
   const services = await startingServices(docker, files, options.services);
   const request = requestFor(name, services, await otherServices(docker, files, services));
-  const answer = await askDaemon(session, { ...request, folder });
+  const answer = await session.client.call("project", "PreviewData", { ...request, folder });
   const compose = await files.compose.commandLine();
   const report = await reportOf(files.compose, upCommand(compose, options), services, answer);
   const warnings = [

@@ -2,7 +2,7 @@
 export const HOST = {
   "job-failing": ["error", "job", "Background work of the daemon has failed three times in a row."],
   "inspect-failed": ["warning", "host", "Weft can't compute the warnings of an object, which is a bug."],
-  "host-unasked": ["warning", "node", "`weft status --cluster` got no answer from a host, which is down or has an earlier version."],
+  "host-unasked": ["warning", "node", "`weft status --cluster` got no answer from a host, which may be down."],
   "host-behind-nat": ["note", "node", "`weft status --cluster` can't ask a host for its warnings, because it accepts no connections."],
   "setting-repeated": ["error", "host", "The configuration file has a setting twice, and only one takes effect."],
   "settings-refused": ["error", "host", "The daemon can't start with its settings, and uses the last ones that worked."],

@@ -162,7 +162,7 @@ export async function serveApi(at?: string, observation?: Observation): Promise<
   await monitor.job.end();
   const history = new History(() => Date.parse(clock.now));
   const handlers = allHandlers(controller, datapath, keys, cluster, faults, doors, {
-    version: "0.0.0-test",
+    version: "1.0.0-test",
     build: { commit: "0123456789ab", time: "2026-01-01T00:00:00.000Z" },
     nodeName: "node-a",
     stateDir: folder,

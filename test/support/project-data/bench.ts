@@ -11,6 +11,7 @@ import type { PreviewDataRequest__Output } from "../../../src/api/generated/weft
 import type { PreviewDataResponse } from "../../../src/api/generated/weft/v1/PreviewDataResponse.ts";
 import { SERVICES } from "../../../src/api/proto.ts";
 import type { Container, Network } from "../../../src/cli/compose/docker.ts";
+import { VERSION } from "../../../src/config/defaults.ts";
 import { type CliResult, cli } from "../cli.ts";
 import { temporaryFolder } from "../folders.ts";
 
@@ -36,8 +37,8 @@ export class PreviewBench {
   readonly requests: PreviewDataRequest__Output[] = [];
   answer: PreviewDataResponse = { host: "b" };
 
-  /** Everything ends with the test. `isDaemonOld`: it lacks the call. */
-  static async start({ isDaemonOld = false } = {}): Promise<PreviewBench> {
+  /** Everything ends with the test. */
+  static async start(): Promise<PreviewBench> {
     const bench = new PreviewBench();
     writeFileSync(join(bench.#programs, "docker"), DOCKER, { mode: 0o755 });
     mkdirSync(bench.folder);
@@ -45,7 +46,7 @@ export class PreviewBench {
     process.chdir(bench.folder);
     onTestFinished(() => process.chdir(before));
     await bench.#serveDocker();
-    await bench.#serveDaemon(isDaemonOld);
+    await bench.#serveDaemon();
     return bench;
   }
 
@@ -67,13 +68,14 @@ export class PreviewBench {
     onTestFinished(() => void server.close());
   }
 
-  async #serveDaemon(isOld: boolean): Promise<void> {
+  async #serveDaemon(): Promise<void> {
     const server = new Server();
     const PreviewData = ({ request }: { request: PreviewDataRequest__Output }, done: sendUnaryData<PreviewDataResponse>): void => {
       this.requests.push(request);
       done(null, this.answer);
     };
-    server.addService(SERVICES.project, isOld ? {} : { PreviewData });
+    server.addService(SERVICES.project, { PreviewData });
+    server.addService(SERVICES.node, { Version: (_: unknown, done: sendUnaryData<object>) => done(null, { version: VERSION }) });
     await promisify(server.bindAsync.bind(server))(`unix:${this.#programs}/weft.sock`, ServerCredentials.createInsecure());
     onTestFinished(() => server.forceShutdown());
   }

@@ -26,6 +26,7 @@ import { ERROR_CODES, WeftError } from "../../../src/base/errors.ts";
 import { createLogger } from "../../../src/base/log.ts";
 import { metricsRegistry, serveMetrics } from "../../../src/base/metrics.ts";
 import { ROOT } from "../../../src/base/paths.ts";
+import { VERSION } from "../../../src/config/defaults.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 import { toStart } from "../../support/start-command.ts";
 
@@ -246,7 +247,7 @@ describe("the socket", () => {
     await server.close();
   });
 
-  const every = new Proxy(handlers, { get: () => async () => ({ pid: 7 }) });
+  const every = new Proxy(handlers, { get: () => async () => ({ pid: 7, version: VERSION }) });
 });
 
 /** A client for a service that isn't Weft's, from that service's proto file. */

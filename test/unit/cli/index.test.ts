@@ -579,7 +579,7 @@ describe("other commands", () => {
     expect((await weft(["status"])).stdout).toMatch(/^state {9}serving, process \d+, up /);
     expect((await weft(["status", "--format", "{{.State}} {{.NodeName}}"])).stdout).toBe("serving node-a\n");
     expect(JSON.parse((await weft(["version", "--format", "json"])).stdout)).toMatchObject({
-      Daemon: { Version: "0.0.0-test", EngineAbi: 1, GitCommit: "0123456789ab", BuildTime: "2026-01-01T00:00:00.000Z" },
+      Daemon: { Version: "1.0.0-test", EngineAbi: 1, GitCommit: "0123456789ab", BuildTime: "2026-01-01T00:00:00.000Z" },
     });
     expect((await weft(["version"])).stdout).toMatch(/^daemon .*, commit 0123456789ab of 2026-01-01\)$/m);
     const info = (await weft(["info"])).stdout;

@@ -8,7 +8,7 @@ const diagnostic = (code: string, severity: string, urgent: boolean): Diagnostic
   ({ code, severity, urgent, subject: "", text: code, remedy: "", hosts: [] as string[] }) as Diagnostic__Output;
 const EXPOSED = diagnostic("domain-bypassed", "warning", true);
 const HARMLESS = diagnostic("sleep-prevented", "warning", false);
-const OLD_ERROR = diagnostic("network-broken", "error", false);
+const ERROR = diagnostic("network-broken", "error", true);
 
 const statusOf = (diagnostics: Diagnostic__Output[]) => ({ diagnostics, clusterDiagnostics: [], clusterHosts: 0 });
 
@@ -24,18 +24,12 @@ async function shownAfter(...answers: Diagnostic__Output[][]): Promise<string[][
   return shown;
 }
 
-it("shows urgent warnings after the errors, which an older daemon doesn't call urgent, until they end", async () => {
-  expect(await shownAfter([EXPOSED, HARMLESS, OLD_ERROR], [HARMLESS])).toEqual([["network-broken", "domain-bypassed"], []]);
+it("shows urgent warnings after the errors, until they end", async () => {
+  expect(await shownAfter([EXPOSED, HARMLESS, ERROR], [HARMLESS])).toEqual([["network-broken", "domain-bypassed"], []]);
 });
 
 it("leaves out a warning that passes while the map is open", async () => {
-  expect(await shownAfter([], [EXPOSED], [], [EXPOSED, OLD_ERROR], [EXPOSED])).toEqual([
-    [],
-    [],
-    [],
-    ["network-broken"],
-    ["domain-bypassed"],
-  ]);
+  expect(await shownAfter([], [EXPOSED], [], [EXPOSED, ERROR], [EXPOSED])).toEqual([[], [], [], ["network-broken"], ["domain-bypassed"]]);
 });
 
 it("shows those of all hosts for a cluster", async () => {

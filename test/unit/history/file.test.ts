@@ -67,7 +67,7 @@ describe("the file", () => {
   it("without the events of its notices still has these notices", async () => {
     history.add(call("shop/app", "blog.example", 443, failed("refused")));
     await writeHistory(path, { ...history.contents(), rows: history.contents().rows.map(({ notice: _, ...row }) => row) });
-    expect(history.notices()).toHaveLength(1);
+    expect(history.notices()).toHaveLength(2);
     expect(new History(Date.now, await readHistory(path, expect.unreachable)).notices()).toEqual(history.notices());
   });
 

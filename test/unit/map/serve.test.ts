@@ -5,9 +5,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { Server, ServerCredentials, type ServerWritableStream } from "@grpc/grpc-js";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { SERVICES } from "../../../src/api/proto.ts";
 import { browserOf } from "../../../src/map/browser.ts";
 import { type MapServer, serveMap } from "../../../src/map/serve.ts";
 import { cli } from "../../support/cli.ts";
@@ -176,38 +174,6 @@ it("is what `weft map` starts, until it is interrupted", async () => {
     expect(await running).toMatchObject({ code: 0, stdout: `${address}\n` });
   } finally {
     await api.close();
-  }
-});
-
-it("works with a daemon of an earlier version, which has no DomainService", async () => {
-  const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
-  const socketPath = join(folder, "weft.sock");
-  const earlier = new Server();
-  const empty = (_: unknown, done: (error: null, response: object) => void): void => done(null, {});
-  earlier.addService(SERVICES.node, { Status: empty });
-  earlier.addService(SERVICES.fault, { List: empty });
-  earlier.addService(SERVICES.diagnostics, {
-    WatchConnections: (call: ServerWritableStream<object, object>) => call.write({}) && call.end(),
-  });
-  await new Promise((done) => earlier.bindAsync(`unix:${socketPath}`, ServerCredentials.createInsecure(), done));
-  const stop = new AbortController();
-  try {
-    let address = "";
-    const onOutput = (text: string): void => {
-      address ||= /http:\S+/.exec(text)?.[0] ?? "";
-    };
-    const running = cli(["map", "--port", "0", "--no-open"], { socketPath, interrupted: stop.signal, onOutput });
-    await expect.poll(() => address).not.toBe("");
-    const { origin, hash } = new URL(address);
-    const answer = await fetch(`${origin}/connections`, { headers: { authorization: `Bearer ${hash.slice(1)}` } });
-    const lines = (await answer.text()).trim().split("\n");
-    expect(lines.flatMap((line) => Object.keys(JSON.parse(line)))).toEqual(["host", "faults", "history", "reading"]);
-    stop.abort();
-    expect(await running).toMatchObject({ code: 0 });
-  } finally {
-    stop.abort();
-    earlier.forceShutdown();
-    rmSync(folder, { recursive: true });
   }
 });
 

@@ -56,7 +56,6 @@ const READS = new RegExp(
 
 /** Files that read messages, and whose these are. */
 const READERS: Readonly<Record<string, string>> = {
-  "src/diagnostics/sentences.ts": "Weft's own, where there is nothing else",
   "src/api/lists.ts": "V8's",
   "src/api/warnings.ts": "only whether one has its subject's name, to put that in front",
   "src/cli/domain.ts": "likewise",
@@ -83,7 +82,7 @@ const READERS: Readonly<Record<string, string>> = {
   "src/store/lmdb-failures.ts": "LMDB's",
 };
 
-it("no code reads Weft's own sentences, except those of older hosts", () => {
+it("no code reads Weft's own sentences", () => {
   expect(
     ["error.message.includes(subnet)", "/is it running/.test(answers.message)", "(error as Error).message.split(x)"].every((line) =>
       READS.test(line),

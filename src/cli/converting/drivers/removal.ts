@@ -31,7 +31,7 @@ function leavingIds({ config, wanted }: Removal): Setting[] {
   });
 }
 
-/** The settings that may be in a file without a record: those that the user has written or copied, and all that version 0.6.0 has. */
+/** The settings that may be in a file without a record: the user has written or copied them, or the record is lost. */
 function unrecorded(removal: Removal): Setting[] {
   const { config, wanted, edits } = removal;
   const written = edits.flatMap((one) => one.written);

@@ -135,20 +135,6 @@ describe("a connection between two hosts", () => {
     expect(await client.list(0)).toMatchObject([failed("it listens on port 80")]);
   });
 
-  it.each([
-    ["port closed", { ended: true }],
-    ["no answer", { clientPackets: "2", serverPackets: "0" }],
-    [undefined, { clientPackets: "1", serverPackets: "0" }],
-    [undefined, { clientPackets: "3", serverPackets: "2", ended: true }],
-    [undefined, { clientPackets: "2", serverPackets: "0", older: true }],
-    [undefined, { clientPackets: "2", serverPackets: "0", protocol: "udp" }],
-  ])("has the cause %s if a host with an earlier version reports %j", async (cause, counted) => {
-    const client = new Client();
-    client.hear(b, 0, { ends: onB, connections: [connection(5, 7, 8, counted)] });
-    const [one] = await client.list(0);
-    expect([one!.verdict, one!.diagnosis?.cause]).toEqual([cause === undefined ? "allowed" : "failed", cause]);
-  });
-
   it("has the time between the readings of the host that counts", async () => {
     const client = new Client();
     const say = (ms: number, clientBytes: string): void =>

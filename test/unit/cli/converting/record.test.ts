@@ -1,13 +1,11 @@
-// What converting tells the daemon and asks it, through the API. A daemon of an earlier version lacks these calls.
-import { promisify } from "node:util";
-import { Server, ServerCredentials } from "@grpc/grpc-js";
+// What converting tells the daemon and asks it, through the API.
 import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 import { ApiClient } from "../../../../src/api/client.ts";
-import { SERVICES } from "../../../../src/api/proto.ts";
-import { checkId, masqueradeObstacle, readConversion, recordConversion } from "../../../../src/cli/converting/record.ts";
+import { checkPorts, keepRules, masqueradeObstacle, readConversion, recordConversion } from "../../../../src/cli/converting/record.ts";
 import type { CliSession } from "../../../../src/cli/session.ts";
 import type { Conversion } from "../../../../src/controller/state/engines.ts";
 import { type ServedApi, serveApi } from "../../../support/fakes/api.ts";
+import { versionOnlyDaemon } from "../../../support/fakes/version-only-daemon.ts";
 
 const CONVERSION = { networks: ["wiki_default"], file: "/srv/wiki/compose.yaml", edits: "é".repeat(128 * 1024), composeVersion: "2.26.1" };
 const NETWORK = { project: "wiki", name: "wiki_default", isForCluster: false };
@@ -19,22 +17,6 @@ beforeEach(async () => {
 afterEach(() => api.close());
 
 const sessionOf = (client: ApiClient): CliSession => ({ client }) as CliSession;
-
-/** A daemon that only tells its version, and the state of its cluster. */
-async function olderDaemon(version: string, state: string): Promise<CliSession> {
-  const answering = (answer: object) => (_: unknown, done: (error: null, answer: object) => void) => done(null, answer);
-  const path = `${api.socketPath}.older`;
-  const server = new Server();
-  server.addService(SERVICES.node, { Version: answering({ version }) });
-  server.addService(SERVICES.cluster, { Status: answering({ state }) });
-  await promisify(server.bindAsync.bind(server))(`unix:${path}`, ServerCredentials.createInsecure());
-  const client = new ApiClient(path);
-  onTestFinished(() => {
-    client.close();
-    server.forceShutdown();
-  });
-  return sessionOf(client);
-}
 
 it("passes a conversion and an obstacle unchanged", async () => {
   const stored = new Map<string, Conversion | null>();
@@ -72,18 +54,9 @@ it("doesn't take a daemon that is down, or doesn't follow Docker, for one withou
   await expect(recordConversion(sessionOf(client), "wiki", CONVERSION)).rejects.toMatchObject({ code: "UNAVAILABLE" });
 });
 
-it.each([
-  ["0.6.0", "alone", null],
-  ["0.6.0", "following", "this host's daemon still runs an older Weft"],
-  ["0.5.0", "alone", "this host's daemon still runs an older Weft"],
-])("records nothing with a daemon of %s that is %s", async (version, state, obstacle) => {
-  const session = await olderDaemon(version, state);
-  await recordConversion(session, "wiki", CONVERSION);
-  expect(await readConversion(session, "wiki")).toBeNull();
-  expect(await masqueradeObstacle(session, NETWORK)).toBe(obstacle);
-});
-
-it("gets no id from a daemon without the call", async () => {
-  const answer = await checkId(await olderDaemon("0.6.0", "alone"), "wiki");
-  expect(answer).toEqual({ id: "", whyNone: expect.stringContaining("still runs an older Weft"), refusal: "" });
+it("goes on without the calls that a daemon of 0.7.0 lacks", async () => {
+  const client = new ApiClient((await versionOnlyDaemon("0.7.0")).socketPath);
+  onTestFinished(() => client.close());
+  await keepRules(sessionOf(client), { project: "wiki" });
+  expect(await checkPorts(sessionOf(client), {})).toEqual([]);
 });

@@ -83,8 +83,6 @@ const examined = (changed: HostChange = {}, rest: Partial<Examined> = {}): Exami
 interface Served {
   readonly networkNamespace?: string;
   readonly diagnostics?: readonly { code?: string; severity: string; text: string; remedy: string }[];
-  /** Of an earlier version. */
-  readonly warnings?: readonly string[];
   readonly startedAt?: string;
   readonly peers?: readonly object[];
   readonly keyed?: readonly object[];
@@ -98,7 +96,6 @@ const HOUR_AGO = "2026-05-01T11:00:00Z";
 
 function served({
   networkNamespace = "net:[1]",
-  warnings = [],
   diagnostics = [],
   startedAt = HOUR_AGO,
   peers,
@@ -107,7 +104,7 @@ function served({
   overlays = [{}],
   relaying = null,
 }: Served = {}): Answers {
-  const status = { pid: 7, startedAt, diagnostics, warnings, objectWarnings: warnings.slice(1), notes: [], relaying };
+  const status = { pid: 7, startedAt, diagnostics, relaying };
   return {
     info: { status, underlay: [{ address: "192.0.2.1", port: 4789 }], vxlanPort: 4789, networkNamespace },
     peers: peers ?? [{ address: PEER, port: 4789, createdAt: HOUR_AGO }],
@@ -632,9 +629,4 @@ describe("what the daemon is asked", () => {
       await api.close();
     }
   });
-});
-
-it("counts the warnings of an earlier daemon about its host as problems, and those about objects as notes", async () => {
-  const findings = await found("daemon", examined({}, { daemon: served({ warnings: ["the disk is full", "web is odd"] }) }));
-  expect(findings).toEqual(["problem: the disk is full: ", "note: web is odd: "]);
 });

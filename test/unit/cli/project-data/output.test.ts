@@ -194,13 +194,11 @@ describe("a preview", () => {
   });
 });
 
-it("needs a Compose file, Compose, and a daemon that has the call", async () => {
-  bench = await PreviewBench.start({ isDaemonOld: true });
+it("needs a Compose file and Compose", async () => {
+  bench = await PreviewBench.start();
   expect((await bench.run()).stderr).toContain("shop has no Compose file: run this in the project's folder, or name its files with -f");
   writeFileSync("compose.yaml", "services: {}\n");
   expect((await bench.run()).stderr).toContain("install Compose");
-  bench.resolvesTo({ services: { web: WEB } });
-  expect((await bench.run()).stderr).toContain("the daemon is too old to preview a project's data: upgrade and restart it");
 });
 
 it("refuses -H, because the files and Docker are this computer's", async () => {
