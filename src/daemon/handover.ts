@@ -10,7 +10,7 @@
 // next attempt, a script names the old daemon as the main process again. That needs none of the new daemon's code, which may be broken.
 //
 // ExecStop= of weft.service itself would be too late for step 2: systemd 257 accepts MAINPID= from a service that is stopping, but older
-// versions such as 247 ignore it. Daemons that don't know SIGURG ignore it.
+// versions such as 247 ignore it.
 //
 // The old daemon never stays unsupervised. If the service is stopped, bin/handover stops it. If nothing happens at all, because the job was
 // cancelled or waits for other units, it stops by itself.

@@ -32,7 +32,7 @@ export class StartFailures {
   readonly #flags: DaemonFlags;
   readonly #handoverPath: string;
   readonly #copyPath: string;
-  /** It has the pid of the last daemon that has worked since the boot. The package's postinst reads it too. */
+  /** It has the pid of the last daemon that has worked since the boot. */
   readonly #startedPath: string;
   /** The settings of this start. Null: they are invalid. */
   config: Config | null = null;

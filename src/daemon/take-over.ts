@@ -9,12 +9,14 @@ import { flowsPath, OUTAGE_S_IN_CLUSTER, RELAY_MBIT_MANAGER } from "../config/de
 import { parseEntryAhead } from "../controller/state/state.ts";
 import { WeftDatapath } from "../datapath/datapath.ts";
 import type { DatapathOptions } from "../datapath/datapath-api.ts";
+import { readRecord, recordPath } from "../nat/forwarding-record.ts";
 import { checkPrivileges, checkTun, underlayMtu } from "../netns/host.ts";
 import { native } from "../ports/native.ts";
 import { removeOrphanedGateways } from "../purge/purge.ts";
 import { openLmdbStore, readAhead, STORE_FILE, type StoreAhead } from "../store/lmdb.ts";
 import { markClosed } from "../store/lmdb-probe.ts";
 import type { Store } from "../store/store.ts";
+import { requireReplaceable } from "./replaceable.ts";
 import { type Common, lateModules, logTo, type Startup } from "./startup.ts";
 import {
   isLockSigned,
@@ -37,6 +39,7 @@ export async function checkHost({ config, log, replace, inherited }: Startup): P
   refusePortableState(config.stateDir);
   checkPrivileges();
   checkTun();
+  readRecord(recordPath(config.stateDir)); // it may refuse the start, which must happen before the store is migrated
   await waitForKilledOwner(config.stateDir, log);
   if (!replace && inherited.api === null) await checkSocketPath(config.socket);
   return await underlayMtu(config.underlayAddresses);
@@ -92,6 +95,7 @@ export async function lock({ config, log, teardown, replace, predecessor, inheri
   let ahead: StoreAhead | null = null;
   let isReplacing = false;
   const fd = await takeStateDir(stateDir, log, predecessor, async (pid) => {
+    await requireReplaceable(config.socket);
     isReplacing = true;
     ahead = await readAhead(join(stateDir, STORE_FILE));
     for (const { key, value } of ahead?.survey.entries ?? []) parseEntryAhead(key, value);

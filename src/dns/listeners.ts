@@ -118,7 +118,7 @@ export class Listeners {
         const service = this.#prepared.get(sandbox.id) ?? (await this.#options.native.openLoopbackService(options));
         this.#prepared.delete(sandbox.id);
         ipv6 = service.ipv6;
-        // A helper that had port 53 itself would keep a daemon of an earlier release from binding it.
+        // A helper that had port 53 itself would keep the next daemon from binding it.
         if (!options.direct) servers.push(this.#options.helped(sandbox, service));
         else servers.push(await ResolverServer.start(this.#options.resolverOf(sandbox.id), service, isIpv6(address) ? 6 : 4));
       }

@@ -14,19 +14,17 @@
 // 1, can be recognised. A file in the state directory records what is about to be opened, so nothing is forgotten in a crash
 // (forwarding-record.ts).
 import { renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import { cannotWriteState, orNull } from "../base/errors.ts";
 import { namespaceLifetime } from "../base/lifetime.ts";
 import { withReserve } from "../base/reserve.ts";
 import type { LinkInfo } from "../ports/native.ts";
-import { guardedIpv6, type Kept, readRecord } from "./forwarding-record.ts";
+import { guardedIpv6, type Kept, readRecord, recordPath } from "./forwarding-record.ts";
 import { IPV6_ALL, presumedBefore, readSwitch, recorded, switchingOn, switchOff, type Values, writeSwitch } from "./switches.ts";
 import type { Families, Opened } from "./types.ts";
 import { GATEWAY_NAME } from "./walker/packet.ts";
 
-const FILE = "forwarding.json";
 const IPV4_ALL = "ipv4/ip_forward";
-const REDIRECTS = "ipv4/conf/all/accept_redirects";
 const OURS = "2";
 const FAMILIES = ["ipv4", "ipv6"] as const;
 /** The host's ends of veths (native/src/fast_path). */
@@ -58,13 +56,11 @@ export class Forwarding {
   #isUndone = false;
   /** Gateways that forward, with the families of their networks. */
   readonly #gateways = new Map<string, Families>();
-  /** What an earlier version that used the switches for all interfaces recorded; null if there is no such record, or it was reverted. */
-  #outdated: Values | null = null;
   /** Why it is unknown what an earlier daemon has opened; null if that is known. */
   #loss: "missing" | "damaged" | null = null;
 
   constructor(stateDir: string) {
-    this.#file = join(stateDir, FILE);
+    this.#file = recordPath(stateDir);
     this.#load();
   }
 
@@ -76,11 +72,6 @@ export class Forwarding {
   /** Reports whether `prepare` found something closed that had been open, which means that another program closed it. */
   get isUndone(): boolean {
     return this.#isUndone;
-  }
-
-  /** Reports whether an earlier version made the host forward for everyone. `prepare` reverts that. */
-  get isOutdated(): boolean {
-    return this.#outdated !== null;
   }
 
   /**
@@ -110,7 +101,6 @@ export class Forwarding {
    * networks' interfaces. The result doesn't contain them, because the rules already include them. `eachGateway`: check all gateways.
    */
   prepare(wanted: Families, links: readonly LinkInfo[], gateways: ReadonlySet<string>, eachGateway: boolean): Opened {
-    this.#revert();
     for (const name of this.#gateways.keys()) if (!gateways.has(name)) this.#gateways.delete(name);
     const due: [string, string][] = [];
     const opened: Record<Family, Record<string, string>> = { ipv4: {}, ipv6: {} };
@@ -189,8 +179,7 @@ export class Forwarding {
   /** Closes all interfaces, even if the record is lost. Reports whether any was open. `listTable`: see `recover`. */
   async restore(links: readonly LinkInfo[], listTable: () => Promise<string>): Promise<boolean> {
     await this.recover(links, listTable);
-    let isChanged = this.isOutdated || this.#before[IPV6_ALL] !== undefined;
-    this.#revert();
+    let isChanged = this.#before[IPV6_ALL] !== undefined;
     for (const family of FAMILIES) {
       for (const { index, name } of links) {
         const value = readSwitch(switchOf(family, name));
@@ -261,28 +250,8 @@ export class Forwarding {
     }
     const { kept, text } = found;
     this.#written = text; // a daemon that restarts doesn't have to write, which may be impossible
-    if (kept.opened === undefined) {
-      this.#outdated = kept.before;
-      return;
-    }
     this.#before = kept.before;
     this.#opened = kept.opened;
-  }
-
-  /**
-   * Reverts the switches for all interfaces that an earlier version set. Writing ip_forward also resets accept_redirects, which is kept as
-   * it is: the earlier version has switched it off already, and a hardened host had it off anyway.
-   */
-  #revert(): void {
-    if (this.#outdated === null) return;
-    if (this.#outdated[IPV4_ALL] !== undefined) {
-      const redirects = readSwitch(REDIRECTS);
-      writeSwitch(IPV4_ALL, this.#outdated[IPV4_ALL]);
-      if (redirects !== null) writeSwitch(REDIRECTS, redirects);
-    }
-    if (this.#outdated[IPV6_ALL] !== undefined) switchOff(this.#outdated);
-    this.#outdated = null;
-    rmSync(this.#file, { force: true });
   }
 
   /** Stores the record. Call this before anything is opened. */

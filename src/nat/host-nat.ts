@@ -51,8 +51,6 @@ const NO_ANCHOR =
 const RETRY_MS = 1000;
 /** The kernel doesn't report changes of legacy iptables. */
 const LEGACY_MS = 10_000;
-const FORWARDING_REVERTED =
-  "net.ipv4.ip_forward and its IPv6 counterpart were reset to their values from before an earlier version of weft: restart other programs that forward packets (Docker, libvirt), because they started while forwarding was on";
 
 type HostKernel = PortHolder &
   Pick<Native, "runNftables" | "links" | "addresses" | "forgetFlows" | "routeLoopbackIpv6"> &
@@ -415,7 +413,6 @@ export class KernelNat implements HostNat {
     if (last !== null && last.families.ipv4 === families.ipv4 && last.families.ipv6 === families.ipv6) return last.opened;
     const links = await this.#native.links(null);
     await this.#forwarding.recover(links, () => this.#listRules());
-    if (this.#forwarding.isOutdated) this.#log("warn", FORWARDING_REVERTED);
     const gateways = new Set(networks.flatMap(({ interfaceName, transitName }) => [interfaceName, ...(transitName ? [transitName] : [])]));
     const opened = { ...this.#forwarding.prepare(families, links, gateways, eachGateway), uplinks: uplinksAmong(links) };
     this.#interfaces = { families, opened };

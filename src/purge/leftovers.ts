@@ -39,11 +39,8 @@ export interface Leftovers {
 
 const GATEWAY_NAME = /^(?:(?:br|ov|rt)-[0-9a-f]{12}|weft_ingress)$/;
 const QUOTED = /"([^"]+)"/g;
-/**
- * The set with our gateways' interfaces in a listing. It has no prefix up to 0.4.0. Other sets contain host interfaces that forward for our
- * networks.
- */
-const GATEWAYS = /^\s*set (?:weft_)?bridges \{[^}]*elements = \{([^}]*)\}/m;
+/** The set with our gateways' interfaces in a listing. Other sets contain host interfaces that forward for our networks. */
+const GATEWAYS = /^\s*set weft_bridges \{[^}]*elements = \{([^}]*)\}/m;
 
 type Loose = Readonly<Record<string, unknown>>;
 

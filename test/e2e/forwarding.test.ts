@@ -111,26 +111,17 @@ it("leaves the host to whoever has it forward, as a whole or by single interface
   expect(await reaches(out, [FAR[1]])).toEqual([false]);
 });
 
-it("takes back the switches for all interfaces that an earlier version set", async () => {
+it("doesn't start before a reboot if 0.1.0 has made the host forward for everyone", async () => {
   const world = await worldOf();
   const { host, out } = world;
-  await set(host, "net.ipv4.conf.all.accept_redirects=0", "net.ipv6.conf.eth0.accept_ra=1");
-  const { daemon, sandbox } = await start(world);
+  const { daemon } = await start(world);
   await daemon.killWeft();
-  // What version 0.1.0 left on a host that had forwarded nothing before.
   const file = join(daemon.stateDir, "forwarding.json");
   const { life } = JSON.parse(readFileSync(file, "utf8")) as { life: string };
   const before = { "ipv4/ip_forward": "0", "ipv6/conf/eth0/accept_ra": "1", "ipv6/conf/all/forwarding": "0" };
   writeFileSync(file, JSON.stringify({ life, before }));
-  await set(host, "net.ipv6.conf.eth0.accept_ra=2", ...GLOBAL.map((name) => `${name}=1`));
-  await daemon.start();
-  const names = [...GLOBAL, "net.ipv4.conf.all.accept_redirects", "net.ipv6.conf.eth0.accept_ra"];
-  expect(await get(host, ...names)).toEqual(["0", IPV6.forwarding, "0", IPV6.acceptRa]);
-  expect(daemon.log).toContain("reset to their values from before an earlier version of weft");
-  await soonReaches(sandbox, FAR);
-  expect(await reaches(out, FAR)).toEqual([false, false]);
+  expect(await host.execute(daemon.argv())).toMatchObject({ code: 1, stderr: expect.stringMatching(/Weft 0\.1\.0 .*: reboot the host/) });
   // After a boot, the file still exists, and the switches are as the administrator has set them.
-  await daemon.killWeft();
   writeFileSync(file, JSON.stringify({ life: "another boot", before }));
   await set(host, ...GLOBAL.map((name) => `${name}=${ON}`));
   await daemon.start();
