@@ -5,10 +5,10 @@ import { recordDefaults } from "./002-record-defaults.ts";
 import { engineRecords } from "./003-engine-records.ts";
 import { handshakeKeys } from "./004-handshake-keys.ts";
 import { clusterState } from "./005-cluster-state.ts";
-import { doors } from "./006-doors.ts";
+import { doorsAndNetworks } from "./006-doors-and-networks.ts";
 import type { Entries, Migration } from "./migration.ts";
 
-const MIGRATIONS: readonly Migration[] = [recordDefaults, engineRecords, handshakeKeys, clusterState, doors];
+const MIGRATIONS: readonly Migration[] = [recordDefaults, engineRecords, handshakeKeys, clusterState, doorsAndNetworks];
 
 /** What releases up to 0.7.0 have stored. */
 export const FIRST_FORMAT = 1;
