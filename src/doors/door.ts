@@ -54,14 +54,11 @@ const LOOK_MS_MAX = 5000;
 const LAST_REQUESTS_S = 3600;
 /** From Linux 5.14 on, this moves the connections that wait at a closing listener to the next one, instead of resetting them. */
 const MIGRATE = "net.ipv4.tcp_migrate_req";
-/**
- * Each POST has its own connection. Their ports would stay in TIME_WAIT for a minute, and run out at 470 requests a second. This isn't
- * in the sandbox's record, because doors that an earlier version has created need it too.
- */
+/** Each POST has its own connection. Their ports would stay in TIME_WAIT for a minute, and run out at 470 requests a second. */
 const REUSE_PORTS = { "net.ipv4.tcp_tw_reuse": "1" };
 
 export interface DoorOptions {
-  readonly native: Pick<Native, "writeSysctls" | "preferNewerListener">;
+  readonly native: Pick<Native, "preferNewerListener">;
   readonly controller: Pick<CnmController, "doors" | "sandboxes" | "services">;
   readonly programs: Pick<ProgramHost, "kill">;
   /** Whether it is a member of the cluster's service, or of this host's own. */
@@ -275,11 +272,12 @@ export class Door {
     const taken = new Set(sandboxes.list().map(({ sandbox }) => sandbox.name));
     let name = `${service.name}-${hostName}`;
     for (let number = 2; taken.has(name); number++) name = `${service.name}-${hostName}-${number}`;
+    const canMigrate = existsSync(`/proc/sys/${MIGRATE.replaceAll(".", "/")}`);
     const { sandbox } = await sandboxes.create({
       ...{ name, labels: DOOR_LABELS, service: service.id, egress: [...egress] },
       // Answers to visitors leave by the default route.
       networks: [{ network: network.id, gwPriority: 1 }],
-      sysctls: existsSync(`/proc/sys/${MIGRATE.replaceAll(".", "/")}`) ? { [MIGRATE]: "1" } : {},
+      sysctls: { ...REUSE_PORTS, ...(canMigrate && { [MIGRATE]: "1" }) },
     });
     return sandbox;
   }
@@ -391,7 +389,6 @@ export class Door {
     // One that is being replaced may be older or newer than the installed one.
     const version = caddy !== null && own.get(STARTED + id) === caddy.stamp ? caddy.version : (before?.version ?? "");
     const isSame = before?.version === version && isDeepStrictEqual(before.settings, settings);
-    if (!this.#written.has(id)) await native.writeSysctls(namespacePath, REUSE_PORTS);
     // The old configuration may still read the state files of sites that go.
     const left = (before?.settings.sites ?? []).flatMap(({ dial }) => (isSame || dial === null ? [] : [[keptFile(dial), ""] as const]));
     this.#writeState(sandbox, new Map([...left, ...files]));

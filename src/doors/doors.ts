@@ -21,6 +21,7 @@ import type { DoorAddresses } from "../controller/views/door-addresses.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
 import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domain.ts";
 import { containsPrefix } from "../net/prefix.ts";
+import { outdatedDoors } from "../previous-release/doors.ts";
 import { isNamesake } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
 import { prefixesIn } from "../records/private-visitors.ts";
@@ -33,13 +34,11 @@ import { whyNoHook, whyNoLego } from "./certificates/lego.ts";
 import { checkOwnCertificate } from "./certificates/own-certificate.ts";
 import { ownWith, removeOwn, renew, retryIn, storeOwn } from "./certificates/requests.ts";
 import { type Held, namesIn, type Pair } from "./certificates/rows.ts";
-import { whyApart } from "./cluster/apart.ts";
-import { clusterHosts, installCaddy, issuerOf, lackOfCaddy, outdatedDoors, serviceManagerOf } from "./cluster/hosts.ts";
+import { clusterHosts, installCaddy, issuerOf, lackOfCaddy } from "./cluster/hosts.ts";
 import { isBeingLeft, untilLeft } from "./cluster/leaving.ts";
 import { unvisitedBy } from "./cluster/unvisited.ts";
 import { INITIAL_CONFIG, isUsable, objection, userWith } from "./process/caddy.ts";
 import { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
-import { lenientHosts } from "./routes/stand-ins.ts";
 import { hasLoopback } from "./routes/visitors.ts";
 import { byZone, type DomainView, domainWarning, domainWarnings, viewDomains } from "./status/states.ts";
 
@@ -74,11 +73,10 @@ export class Doors implements DoorHost {
   // ── for the controller ──
 
   async check(service: ServiceRecord): Promise<void> {
-    const { controller, cluster, whyUnavailable, packageService = PACKAGE_SERVICE } = this.#options;
+    const { controller, whyUnavailable, packageService = PACKAGE_SERVICE } = this.#options;
     const { reconciler } = this;
     if (whyUnavailable !== null) throw forbidden(whyUnavailable);
     const isShared = service.cluster;
-    if (service.cluster) cluster.doorRows.checkServing();
     await reconciler.lookForCaddy();
     const lack = lackOfCaddy(reconciler.hosts(isShared));
     if (lack !== null) throw forbidden(lack.phrase);
@@ -185,18 +183,9 @@ export class Doors implements DoorHost {
       whyUnchecked: (service, port) => reconciler.reports.whyUnchecked(service, port),
       whyNoDoor: isServed
         ? (controller.doors.firewall() ?? (isShared ? reconciler.reports.firewallElsewhere() : null))
-        : (textOf(lack ?? reconciler.errors[0] ?? (isShared ? this.#whyApart() : null)) ?? whyClosed),
+        : (textOf(lack ?? reconciler.errors[0]) ?? whyClosed),
       whyNoIssuer: hasIssuer ? null : (textOf(lack) ?? "no manager with Caddy can change the cluster: see `weft cluster status`"),
     });
-  }
-
-  /** Why only another host of the cluster answers for its domains. Null: that isn't so. */
-  #whyApart(): Diagnostic | null {
-    const { controller, cluster } = this.#options;
-    if (!this.reconciler.kinds().has(true) || controller.doors.service(true) !== null) return null;
-    const host = serviceManagerOf(this.reconciler.hosts(true));
-    const row = host?.isSelf === false ? cluster.nodes().find(({ node }) => node.name === host.name) : undefined;
-    return row === undefined ? null : whyApart(cluster.doorRows, row.node);
   }
 
   /** The cluster's, and this host's own. */
@@ -302,11 +291,7 @@ export class Doors implements DoorHost {
     const isShared = cluster.self?.isManager === true;
     if (cluster.self !== null && !isShared && !this.reconciler.kinds().has(false))
       throw forbidden("this host is a worker without domains of its own, so it orders no certificates: run the command on a manager");
-    const hosts = this.reconciler.hosts(isShared);
-    // It would order these names by HTTP-01.
-    const old = hosts.flatMap(({ name, isManager, hasChallenges }) => (isManager && !hasChallenges ? name : []));
-    if (old.length > 0) throw forbidden(`DNS-01 needs this version of Weft on all managers: upgrade ${someOf(old)}`);
-    const isIssuer = issuerOf(hosts)?.isSelf !== false;
+    const isIssuer = issuerOf(this.reconciler.hosts(isShared))?.isSelf !== false;
     const lack = isIssuer ? whyNoLego(config, "this host") : null;
     if (lack !== null) throw forbidden(lack);
     const whyNot = isIssuer && hook !== "" ? await whyNoHook(hook, userWith(config.acme.uid)) : null;
@@ -407,12 +392,10 @@ export class Doors implements DoorHost {
       lack,
       reconciler.caddyWarning,
       isBesidePackage ? diagnostic("caddy-package-running")`${STOP_PACKAGE}` : null,
-      this.#whyApart(),
       isRelayed ? diagnostic("door-trust-ignored")`${RELAYED}` : null,
       ...reconciler.proxyWarnings(),
       ...reconciler.logWarnings(),
-      ...outdatedDoors(hosts, controller.doors.servicesWithDomains()),
-      ...this.#lenientHosts(),
+      ...outdatedDoors(this.#otherDoors(), controller.doors.servicesWithDomains()),
       this.#lackOfKeys(),
       ...domainWarnings(domains.filter((one) => !this.#isLaptopsCopy(one))),
       ...reconciler.fileProblems,
@@ -446,12 +429,11 @@ export class Doors implements DoorHost {
     return note`this host's own front door has no certificate for ${someOf(names)}, or one from another CA than the cluster's: ${advice}`;
   }
 
-  /** This host's own door sees the containers' addresses, and needs no other host to judge them. */
-  #lenientHosts(): Diagnostic[] {
-    const { controller, cluster } = this.#options;
-    if (cluster.self === null || controller.doors.service(false) !== null) return [];
-    const others = cluster.nodes().flatMap(({ isSelf, node }) => (isSelf ? [] : node));
-    return lenientHosts(others, [...new Set(controller.doors.standInLists().flat())]);
+  /** The other hosts that run the cluster's door. */
+  #otherDoors(): NodeRow[] {
+    const { cluster } = this.#options;
+    const nodes = cluster.self === null ? [] : cluster.nodes();
+    return nodes.flatMap(({ isSelf, node }) => (!isSelf && mayBeDoor(node) && isUsable(node.caddy) ? node : []));
   }
 
   /**
@@ -492,8 +474,6 @@ export class Doors implements DoorHost {
     if (after?.labels[DOOR_LABEL] !== "on" || before.labels[DOOR_LABEL] === "on") return [];
     const hosts = clusterHosts(this.#options.cluster.nodes(), this.reconciler.caddy?.version);
     const host = hosts.find(({ name }) => name === after.name);
-    if (host?.isAble === false)
-      return [`host ${after.name} can't run a front door with its version of Weft: install this host's version there`];
     return isUsable(host?.caddy) ? [] : [render(installCaddy(hosts, (one) => one === host).phrase)];
   }
 }

@@ -48,18 +48,12 @@ const reach = (): Promise<typeof import("./certificates/reach.ts")> => import(".
 export function authorityFor(options: OrdersOptions): Authority {
   const { config, rows, zoneRows, hosts, nameServers, signal } = options;
   const { acme } = config;
-  const otherDoors = (): DoorHostView[] => hosts().filter((host) => !host.isSelf && !host.isDown && host.mayBeDoor && host.caddy);
   const here = (): string => `host ${hosts().find(({ isSelf }) => isSelf)?.name}`;
   const surroundings = (port: number): Surroundings => ({
     nameServers: nameServers(),
     hosts: hosts().map((host) => (host.isSelf ? { ...host, firewall: options.firewall(port) } : host)),
   });
-
-  function whyNoTlsAlpn(): string | null {
-    const old = otherDoors().flatMap(({ name, hasChallenges }) => (hasChallenges ? [] : name));
-    if (old.length > 0) return `the front door on ${someOf(old)} is too old for it: upgrade Weft there`;
-    return whyNoLego(config, here());
-  }
+  const whyNoTlsAlpn = (): string | null => whyNoLego(config, here());
 
   async function untilDoorsAnswer(names: readonly string[], probe: Probe): Promise<void> {
     await options.follow();

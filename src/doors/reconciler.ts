@@ -34,7 +34,6 @@ import { KeyCopies } from "./certificates/key-copies.ts";
 import { Certificates, type Pair } from "./certificates/rows.ts";
 import { replaceStolenCopies, stolenUse } from "./certificates/stolen.ts";
 import { type Answers, accountFor, answersOf, guestAccounts, isClustersTurn, namesServedBy } from "./cluster/accounts.ts";
-import { forgetApart } from "./cluster/apart.ts";
 import { Brought } from "./cluster/brought.ts";
 import { HostReports } from "./cluster/host-reports.ts";
 import { clusterHosts, type DoorHostView, issuerOf, lackOfCaddy, loneHost, serviceManagerOf } from "./cluster/hosts.ts";
@@ -244,7 +243,6 @@ export class Reconciler {
     return this.#sharing.run(async () => {
       await replaceStolenCopies(own, cluster.doorRows, () => kinds.certified(false));
       if (!cluster.doorRows.mayChange || !cluster.isConnected) return;
-      await forgetApart(cluster.doorRows, cluster.self!.id);
       await shareCertificates(own, cluster.doorRows, kinds);
     });
   }
@@ -430,7 +428,7 @@ export class Reconciler {
       settled.wanted.set(side, wanted);
       await side.door.keep(wanted);
     };
-    // A door of an earlier version may be replaced in this round, and a new one may join networks.
+    // The last daemon may not have reserved the address of a door that this round replaces. And a new door may join networks.
     await this.#keepAddresses();
     for (const side of this.#sides) await this.#attempt("door", () => keep(side), side.isShared);
     await this.#keepAddresses();
@@ -474,8 +472,6 @@ export class Reconciler {
       ofCluster: this.certificates(true),
       ofHost: isShared ? null : this.certificates(false),
       guests: guestAccounts(this.#options.controller, this.hostReports.others),
-      // Any manager may become the issuer before this host hears of it.
-      isIssuerSilent: this.hosts(true).some(({ isManager, caddy, hasChallenges }) => isManager && caddy && !hasChallenges),
     });
   }
 

@@ -11,7 +11,6 @@ import { forbidden, unavailable } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import type { NodeView } from "../cluster/admin.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { THEFT } from "../cluster/features.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import type { KeyChange } from "../doors/certificates/key-change.ts";
 import { mayBeDoor } from "../records/doors.ts";
@@ -84,7 +83,8 @@ export class Replacement {
   /** Begins or continues the replacement, and yields each change. Ends when it is finished, or nothing changes any more. */
   async *run(signal: AbortSignal): AsyncGenerator<Progress> {
     const { cluster, clock, timers } = this.#options;
-    this.#checkManagers();
+    const whyNoManager = cluster.whyNoManager();
+    if (whyNoManager !== null) throw forbidden(`the cluster's secrets can only be replaced on the leader, and ${whyNoManager}`);
     const earlier = recordIn(cluster.doorRows);
     const isResumed = earlier !== null && this.#whyVoid(earlier) === null;
     const { beganAt } = isResumed ? earlier : await this.#begin(signal);
@@ -111,18 +111,6 @@ export class Replacement {
       }
       await pause(timers, LOOK_MS, signal);
     }
-  }
-
-  #checkManagers(): void {
-    const { cluster } = this.#options;
-    const nodes = cluster.nodes();
-    const reason = cluster.whyNoManager();
-    if (reason !== null) throw forbidden(`the cluster's secrets can only be replaced on the leader, and ${reason}`);
-    const old = nodes.filter(({ node, isSelf }) => !isSelf && node.role === "manager" && !node.features?.includes(THEFT));
-    if (old.length === 0) return;
-    throw forbidden(
-      `managers with an earlier version of Weft would keep their copies of the stolen keys: upgrade ${namesOf(old)}. Remove a stolen one with \`weft node rm --force NAME\``,
-    );
   }
 
   /** Stores a new record, and starts the rotation of the CA. */

@@ -9,10 +9,10 @@ import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeView } from "../cluster/admin.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { DoorRows } from "../cluster/door-rows.ts";
-import { REVOCATION } from "../cluster/features.ts";
 import { Certificates, earlierIn, type Held, type Pair } from "../doors/certificates/rows.ts";
 import { addStolen, listId, type StolenCertificate, shortSerial, stolenIn, unrevokedIn } from "../doors/certificates/stolen.ts";
 import { reportOf } from "../doors/cluster/host-reports.ts";
+import { hasNothingToReport } from "../previous-release/doors.ts";
 import { mayBeDoor } from "../records/doors.ts";
 import { unlessChanged } from "./record.ts";
 
@@ -31,9 +31,6 @@ export interface Unrevoked {
   readonly hosts: readonly NodeView[];
 }
 
-/** Reports whether the host has a version of Weft that tells which certificates it uses. */
-export const reportsUse = ({ node }: NodeView): boolean => node.features?.includes(REVOCATION) === true;
-
 /** A host that is down counts too, because it may only be cut off from the others. */
 export function unrevoked(rows: DoorRows, nodes: readonly NodeView[], nowMs: number): Unrevoked[] {
   const valid = unrevokedIn(rows).filter(({ notAfter }) => Date.parse(notAfter) > nowMs);
@@ -42,7 +39,7 @@ export function unrevoked(rows: DoorRows, nodes: readonly NodeView[], nowMs: num
   const doors = nodes.flatMap((view) => {
     const { node } = view;
     const { stolen, hasOwnDoor } = reportOf(node);
-    const mayShow = node.caddy !== undefined && (reportsUse(view) || node.role === "manager" || mayBeDoor(node) || hasOwnDoor === true);
+    const mayShow = node.caddy !== undefined && !hasNothingToReport(node, mayBeDoor(node) || hasOwnDoor === true);
     if (stolen?.list === list) return { view, used: new Set(stolen.used) };
     return mayShow ? { view, used: null } : [];
   });

@@ -6,8 +6,9 @@ import { renew } from "../doors/certificates/requests.ts";
 import { Certificates, earlierIn, isFromAcme } from "../doors/certificates/rows.ts";
 import { heldStolen, stolenIn } from "../doors/certificates/stolen.ts";
 import { clusterHosts, issuerOf } from "../doors/cluster/hosts.ts";
+import { whyNoReport } from "../previous-release/doors.ts";
 import type { TheftRecord } from "./record.ts";
-import { reportsUse, unrevoked } from "./revocation.ts";
+import { unrevoked } from "./revocation.ts";
 
 export interface Step {
   readonly kind: "cluster-ca" | "acme-account" | "private-ca" | "certificates" | "revocation";
@@ -84,7 +85,8 @@ function certificatesStep({ record, rows, nodes, used }: StepFacts): Step[] {
 /** Says why the host may still show an old certificate. */
 function hostProblem(view: NodeView): { readonly detail: string; readonly isBlocked: boolean } {
   const { name } = view.node;
-  if (!reportsUse(view)) return { detail: `host ${name} can't tell which certificates it shows: upgrade Weft there`, isBlocked: true };
+  const whyNot = whyNoReport(view.node);
+  if (whyNot !== null) return { detail: whyNot, isBlocked: true };
   if (view.state === "ready") return { detail: `host ${name} may still show one: see \`weft domain ls\` there`, isBlocked: false };
   return { detail: `host ${name} (${view.state}) may still show one: start it, or run \`weft node rm --force ${name}\``, isBlocked: true };
 }

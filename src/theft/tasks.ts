@@ -1,7 +1,6 @@
 // What only the user can do after a theft, in this cluster. Weft doesn't know what was stolen, so the list assumes a manager.
 import type { NodeView } from "../cluster/admin.ts";
 import type { DoorRows } from "../cluster/door-rows.ts";
-import { THEFT } from "../cluster/features.ts";
 import { zonesIn } from "../doors/certificates/dns-zones.ts";
 import { Certificates, earlierIn, isFromAcme } from "../doors/certificates/rows.ts";
 import { heldStolen, type StolenCertificate, stolenIn, unrevokedIn } from "../doors/certificates/stolen.ts";
@@ -122,7 +121,7 @@ function ownDoorTasks({ rows, nodes, services, hasOwnDomains }: TaskFacts): Task
   const mayHaveCopies = ({ node, isSelf }: NodeView): boolean =>
     reportOf(node).hasOwnDoor === true || (isSelf ? hasOwnDomains : !isReported && node.role === "manager");
   return taskFor(
-    nodes.filter(mayHaveCopies).map(({ node }) => (node.features?.includes(THEFT) ? node.name : `${node.name} (upgrade Weft there first)`)),
+    nodes.filter(mayHaveCopies).map(({ node }) => node.name),
     "own-doors",
     "Check `weft domain ls` and `weft domain ca` on these hosts. Their host-only domains may use copies of the stolen keys, which they replace by themselves, unseen by this command",
   );

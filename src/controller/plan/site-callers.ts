@@ -65,13 +65,6 @@ const allName = (lists: readonly (readonly Allowed[])[], site: string): boolean 
   lists.length > 0 &&
   lists.every((list) => allowedFor(list, site, false).length > 0 || list.some((one) => one.kind === "name" && covers(site, one.name)));
 
-/** Reports whether the sandbox's allowlists have one of these names. */
-export const listsAnyOf = (context: Records, sandbox: SandboxRecord, sites: readonly string[]): boolean =>
-  viewEndpoints(context, sandbox).some((view) => {
-    const lists = listsOf(context, sandbox, view).map(({ allowed }) => allowed);
-    return sites.some((site) => allName(lists, site));
-  });
-
 /** Like `limitedCallers`, for some sandboxes and the sites of some services. */
 export function callersAmong(
   context: Records & Pick<PlanContext, "names">,

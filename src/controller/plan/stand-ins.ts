@@ -1,18 +1,17 @@
 // What the host rewrites so that a front door recognises the host's own programs, and sandboxes with an allowlist (src/nat/stand-ins.ts).
 
-import { DOOR_REPORTS, KNOWN_PROGRAMS } from "../../cluster/features.ts";
 import type { ProgramRewrite, Rewrite } from "../../nat/types.ts";
 import { programsStandIn, standInAddress } from "../../net/stand-ins.ts";
 import { bareAddress, isIpv6 } from "../../net/text.ts";
+import { hasDoorThatIgnoresPrograms } from "../../previous-release/doors.ts";
 import { HTTPS_PORT } from "../../records/domains.ts";
 import { isDoor, mayBeDoor } from "../../records/doors.ts";
 import type { SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import type { PlanContext } from "../state/plan-context.ts";
-import type { PlanHost } from "../state/tracked-rows.ts";
 import { doorServices } from "./door-ports.ts";
 import { leadsToOtherHost } from "./own-sites.ts";
 import { entranceTargets } from "./service-ports.ts";
-import { callersAmong, type LimitedCaller, listsAnyOf, mayBeLimited } from "./site-callers.ts";
+import { callersAmong, type LimitedCaller, mayBeLimited } from "./site-callers.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers" | "attached" | "names" | "cluster" | "door">;
 
@@ -40,22 +39,12 @@ export interface DoorRewrites {
 
 export const NO_REWRITES: DoorRewrites = { standIns: [], detours: [], programs: [] };
 
-/** Reports whether the host's version keeps the doors from recognising stand-ins. A manager passes the hosts' lists on to them. */
-export const ignoresStandIns = (node: Pick<PlanHost, "role" | "labels" | "features">): boolean =>
-  !node.features?.includes(DOOR_REPORTS) && (node.role === "manager" || mayBeDoor(node));
-
-/** Only the rows of outdated hosts are read, so that others can change without concerning the sandbox. */
-const hasOutdatedDoor = ({ cluster }: Pick<Records, "cluster">): boolean =>
-  (cluster?.otherNodes() ?? []).some(({ id, features }) => !features?.includes(DOOR_REPORTS) && ignoresStandIns(cluster!.node(id)!));
-
 /** A host that doesn't know its number yet must still not lend its own address. */
 const ownNumber = ({ cluster }: Pick<Records, "cluster">): number => cluster?.node(cluster.self?.id ?? "")?.number ?? 0;
 
 /** The detours follow the sandbox's lookups, so apply/open-names.ts has this computed again after these. */
 export function doorRewrites(context: Records & Pick<PlanContext, "openNames">, sandbox: SandboxRecord): DoorRewrites {
-  // An earlier version's door would refuse the site that the list allows, so the sandbox keeps the host's address until that is upgraded.
-  const keepsAddress = ({ names }: LimitedCaller): boolean => listsAnyOf(context, sandbox, names) && hasOutdatedDoor(context);
-  const callers = callersAtDoor(context, [sandbox]).filter((caller) => !keepsAddress(caller));
+  const callers = callersAtDoor(context, [sandbox]);
   if (callers.length === 0) return NO_REWRITES;
   const door = clustersDoor(context)!;
   const host = ownNumber(context);
@@ -84,16 +73,13 @@ export function entranceGateways({ state, drivers }: Pick<Records, "state" | "dr
   return interfaces.flatMap(({ addresses = [] }) => addresses.map(bareAddress));
 }
 
-/** A door of 0.7.0 would take a proxy on this host for a stranger, although `door.trust` lists it. */
-const hasDoorThatIgnoresPrograms = ({ cluster }: Pick<Records, "cluster">): boolean =>
-  (cluster?.otherNodes() ?? []).some(({ id, features }) => !features?.includes(KNOWN_PROGRAMS) && mayBeDoor(cluster!.node(id)!));
-
 /**
  * At the cluster's door, all of a host's programs would have one address, which its containers have too. At the host's own door, only those
  * that call a loopback address or the gateway would share theirs.
  */
 export function programRewrites(context: Pick<Records, "state" | "drivers" | "cluster">, service: ServiceRecord): ProgramRewrite[] {
-  if (!isDoor(service) || (service.cluster && hasDoorThatIgnoresPrograms(context))) return [];
+  if (!isDoor(service)) return [];
+  if (service.cluster && hasDoorThatIgnoresPrograms(context.cluster, mayBeDoor)) return [];
   return entranceTargets(context, service).map(({ address: to, family }) => {
     if (service.cluster) return { to, as: programsStandIn(ownNumber(context), family) };
     const gateways = entranceGateways(context, service).filter((one) => isIpv6(one) === (family === 6));

@@ -12,7 +12,6 @@ const EXPOSE_A_SERVICE = [
   "domain-path-closed",
   "domain-path-unprotected",
   "door-client-hidden",
-  "door-ignores-allowlists",
   "door-outdated",
   "firewall-opens-port",
   "host-cloned",

@@ -18,7 +18,7 @@ export interface Challenges {
   readonly isGuest?: true;
 }
 
-/** How the tokens of checks begin. The account's thumbprint follows, except with issuers of earlier versions. */
+/** How the tokens of checks begin. The account's thumbprint follows. */
 export const CHECK = "weft-check-";
 /** The key authorization that a door shows by TLS while there is no order. */
 export const checkAuthorization = (thumbprint: string): string => `${CHECK}tls.${thumbprint}`;
@@ -47,10 +47,10 @@ function challengeRoute({ thumbprint, names, isGuest }: Challenges): Route {
 
 export const challengeRoutes = (all: readonly Challenges[]): Route[] => all.filter(({ names }) => names.length > 0).map(challengeRoute);
 
-/** The files for a name, by their paths. `isAlways`: the issuer is of an earlier version, which doesn't say when it orders. */
-export function challengeFiles(name: string, order: Order, thumbprint: string, isAlways: boolean): [path: string, content: string][] {
+/** The files for a name, by their paths. */
+export function challengeFiles(name: string, order: Order, thumbprint: string): [path: string, content: string][] {
   const keyAuthorization = order.keyAuthorization ?? checkAuthorization(thumbprint);
   const challenge = { type: "tls-alpn-01", token: `${CHECK}tls`, keyAuthorization, identifier: { type: "dns", value: name } };
   const files: [string, string][] = [[`${TOKENS}/${name}.json`, JSON.stringify(challenge)]];
-  return isAlways || order.challenge === "http-01" ? [...files, [`${ANSWERING}/${name}`, ""]] : files;
+  return order.challenge === "http-01" ? [...files, [`${ANSWERING}/${name}`, ""]] : files;
 }

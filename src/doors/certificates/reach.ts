@@ -65,7 +65,7 @@ const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
 
 function whyForeign(name: string, address: string, host: KnownHost | undefined, pointIt: string): string {
   if (host === undefined) return `${name} resolves to ${address}, whose front door gets its own certificate for that name: ${pointIt}`;
-  return `host ${host.name} answers for ${name} with its own front door, which doesn't answer the cluster's challenges: upgrade Weft there, or run \`weft node update --door on ${host.name}\``;
+  return `host ${host.name} answers for ${name} with its own front door, which doesn't answer the cluster's challenges: check that it reaches a manager, or run \`weft node update --door on ${host.name}\``;
 }
 
 /**

@@ -51,8 +51,6 @@ export interface Accounts {
   /** Null: it is the cluster's door. */
   readonly ofHost: Certificates | null;
   readonly guests: readonly ReportedAccount[];
-  /** Whether the cluster's issuer may be of an earlier version, which doesn't say when it orders. */
-  readonly isIssuerSilent: boolean;
 }
 
 export interface Answers {
@@ -61,33 +59,30 @@ export interface Answers {
 }
 
 /** What one door answers: its routes, and the files that they read. */
-export function answersOf({ kinds, ofCluster, ofHost, guests, isIssuerSilent }: Accounts): Answers {
+export function answersOf({ kinds, ofCluster, ofHost, guests }: Accounts): Answers {
   const shared = kinds.certified(true);
   const own = ofHost === null ? [] : [...kinds.certified(false)];
   const challenges: Challenges[] = [];
   const files: [string, string][] = [];
-  const addOwner = (rows: Certificates, names: Iterable<string>, isAlways: boolean): void => {
+  const addOwner = (rows: Certificates, names: Iterable<string>): void => {
     const account = accountFor(rows, names);
     if (account === undefined) return;
     challenges.push({ thumbprint: account.thumbprint, names: account.names });
-    for (const name of account.names) files.push(...challengeFiles(name, rows.orderOf(name), account.thumbprint, isAlways));
+    for (const name of account.names) files.push(...challengeFiles(name, rows.orderOf(name), account.thumbprint));
   };
   const ownShared = own.filter((name) => shared.has(name));
+  const ownOnly = own.filter((name) => !shared.has(name));
   const asGuest = ofHost === null ? undefined : accountFor(ofHost, ownShared);
   for (const { thumbprint, names, ordering } of [...(asGuest ? [asGuest] : []), ...guests]) {
     challenges.push({ thumbprint, names, isGuest: true });
     for (const name of ordering) if (ofCluster.orderOf(name).challenge !== "http-01") files.push([guestFile(thumbprint, name), ""]);
   }
-  addOwner(ofCluster, shared, isIssuerSilent);
+  addOwner(ofCluster, shared);
   if (ofHost === null) return { challenges, files: new Map(files) };
-  addOwner(
-    ofHost,
-    own.filter((name) => !shared.has(name)),
-    false,
-  );
+  addOwner(ofHost, ownOnly);
   // A name has one answer for TLS-ALPN-01, which only works at the door that DNS leads to.
   for (const name of asGuest?.names ?? [])
-    files.push(...challengeFiles(name, { ...ofHost.orderOf(name), challenge: null }, asGuest!.thumbprint, false));
+    files.push(...challengeFiles(name, { ...ofHost.orderOf(name), challenge: null }, asGuest!.thumbprint));
   return { challenges, files: new Map(files) };
 }
 

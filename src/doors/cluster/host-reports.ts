@@ -13,7 +13,6 @@ import { z } from "zod";
 import { systemClock, systemTimers, waitUntil } from "../../base/clock.ts";
 import { orNull } from "../../base/errors.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
-import { DOOR_REPORTS } from "../../cluster/features.ts";
 import { DOOR_REPORT_MAX, type NodeRow } from "../../cluster/rows.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { LimitedCaller } from "../../controller/plan/site-callers.ts";
@@ -130,7 +129,6 @@ export class HostReports {
   /** Resolves when a manager has this host's report, or won't get it soon. */
   async untilStored(): Promise<void> {
     if (this.text === "" || this.#self?.doorReport === this.text || !this.#cluster.isConnected) return;
-    if (this.#cluster.nodes().some(({ node }) => node.role === "manager" && !node.features?.includes(DOOR_REPORTS))) return;
     const isStored = (): boolean => this.#self?.doorReport === this.text;
     await waitUntil({ clock: systemClock, timers: systemTimers }, isStored, SPREAD_MS, () => new Error()).catch(() => {});
   }

@@ -3,13 +3,10 @@ import { networkInterfaces } from "node:os";
 import { documentPath } from "../../base/paths.ts";
 import { someOf } from "../../base/text.ts";
 import type { NodeView } from "../../cluster/admin.ts";
-import { CHALLENGES, DOORS, KNOWN_PROGRAMS } from "../../cluster/features.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import { isSameSite } from "../../cluster/sites.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { isPrivateName } from "../../net/domain.ts";
 import { mayBeDoor } from "../../records/doors.ts";
-import type { ServiceRecord } from "../../records/records.ts";
 import type { KnownHost } from "../certificates/reach.ts";
 import { isUsable, NEEDED } from "../process/caddy.ts";
 import { reportOf } from "./host-reports.ts";
@@ -18,12 +15,6 @@ export interface DoorHostView extends KnownHost {
   readonly isSelf: boolean;
   readonly isManager: boolean;
   readonly mayBeDoor: boolean;
-  /** Whether its version of Weft has domains. */
-  readonly isAble: boolean;
-  /** Whether its version of Weft has TLS-ALPN-01 and DNS-01. */
-  readonly hasChallenges: boolean;
-  /** Set if its version of Weft takes the visitors of some proxies for local. */
-  readonly admitsHidden?: boolean;
   /** Set if it has a door of its own that answers the challenges of the cluster's names. */
   readonly hasOwnDoor?: boolean;
   /** The version of its Caddy. Undefined: it has none. */
@@ -41,9 +32,8 @@ export function clusterHosts(nodes: readonly NodeView[], caddy: string | undefin
     .toSorted((a, b) => a.node.number - b.node.number)
     .map(({ node, state, isSelf }) => ({
       ...{ name: node.name, addresses: node.addresses, isSelf, isDown: !isSelf && (state === "down" || state === "unreachable") },
-      ...{ isManager: node.role === "manager", mayBeDoor: mayBeDoor(node), isAble: isSelf || (node.features?.includes(DOORS) ?? false) },
-      hasChallenges: isSelf || (node.features?.includes(CHALLENGES) ?? false),
-      admitsHidden: !isSelf && !node.features?.includes(KNOWN_PROGRAMS),
+      isManager: node.role === "manager",
+      mayBeDoor: mayBeDoor(node),
       hasOwnDoor: reportOf(node).hasOwnDoor === true,
       caddy: isSelf ? caddy : node.caddy,
       ...(node.public && { public: { address: node.public.address, name: node.public.name, isNear: isNear(node) } }),
@@ -51,7 +41,7 @@ export function clusterHosts(nodes: readonly NodeView[], caddy: string | undefin
 }
 
 export const loneHost = (name: string, caddy: string | undefined): DoorHostView => ({
-  ...{ name, caddy, isSelf: true, isDown: false, isManager: true, mayBeDoor: true, isAble: true, hasChallenges: true },
+  ...{ name, caddy, isSelf: true, isDown: false, isManager: true, mayBeDoor: true },
   /** Only read for messages, because listing the interfaces takes long if there are many. */
   get addresses() {
     const all = Object.entries(networkInterfaces()).filter(([link]) => !/^(weft|wf|br-|docker|veth)/.test(link));
@@ -59,24 +49,14 @@ export const loneHost = (name: string, caddy: string | undefined): DoorHostView 
   },
 });
 
-const hasCaddy = ({ isAble, caddy }: DoorHostView): boolean => isAble && isUsable(caddy);
+const hasCaddy = ({ caddy }: DoorHostView): boolean => isUsable(caddy);
 
 export const issuerOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
   hosts.find((host) => host.isManager && !host.isDown && hasCaddy(host));
 
 /** The manager that creates and removes the service `door`. It needs no Caddy for that. */
 export const serviceManagerOf = (hosts: readonly DoorHostView[]): DoorHostView | undefined =>
-  hosts.find(({ isManager, isDown, isAble }) => isManager && isAble && !isDown);
-
-/** Each host configures its own door, and any door may get a visitor of the cluster's domains. */
-export function outdatedDoors(hosts: readonly DoorHostView[], services: readonly ServiceRecord[]): Diagnostic[] {
-  const domains = services.flatMap(({ cluster, domains = [] }) => (cluster ? domains : []));
-  if (!domains.some(({ name, from }) => from !== undefined || isPrivateName(name))) return [];
-  const why = "may take the visitors of a proxy or tunnel for local, and admit them to private names and domains with from=";
-  return hosts
-    .filter((host) => host.admitsHidden && host.mayBeDoor && hasCaddy(host))
-    .map(({ name }) => diagnostic("door-outdated", name)`the front door of host ${name} ${why}: ${remedy`upgrade Weft there`}`);
-}
+  hosts.find(({ isManager, isDown }) => isManager && !isDown);
 
 /** Why these hosts can't serve domains; null if they can. */
 export function lackOfCaddy(hosts: readonly DoorHostView[]): Diagnostic | null {

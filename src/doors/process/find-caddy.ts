@@ -1,7 +1,7 @@
 // Chooses this host's Caddy: the one of the setting `door.caddy`, or else that of the package weft-caddy, or else the one in PATH.
 //
-// A host whose last door ran the one in PATH keeps it, because its owner may have chosen it. A row remembers that while the host has no
-// door. Versions up to 0.5.0 preferred PATH and wrote no such row, but the rows of their doors name the program.
+// A host whose last door ran the one in PATH keeps it, because its owner may have chosen it. A row remembers that, also while the host
+// has no door.
 import { execFile } from "node:child_process";
 import { realpathSync, statSync } from "node:fs";
 import { promisify } from "node:util";
@@ -71,7 +71,7 @@ export class CaddyFinder {
   async #choose(inPath: InPath | null): Promise<Caddy | null> {
     const packaged = isProgram(this.#packaged) ? await this.#examine(this.#packaged) : null;
     const hasPackage = packaged !== null && mayDo(packaged);
-    const isWanted = inPath !== null && (!hasPackage || (this.#rows.get(USES_PATH) ?? this.#hasDoorWith(inPath.path)) === true);
+    const isWanted = inPath !== null && (!hasPackage || this.#rows.get(USES_PATH) === true);
     const other = isWanted ? await this.#examine(inPath.place) : null;
     const takesOther = other !== null && mayDo(other);
     this.warning = isWanted && takesOther && hasPackage ? this.#warningAbout(inPath.place) : null;

@@ -31,9 +31,9 @@ const LIMITS = {
   // Go would otherwise discard the rest of an upload as soon as the member begins its answer.
   enable_full_duplex: true,
 };
-/** For an upload or a download that makes no progress. Earlier versions have no such limits, and refuse these fields. */
+/** For an upload or a download that makes no progress. Older Caddys have no such limits, and refuse these fields. */
 const PAUSES = { since: "2.11.5", limits: { read_idle_timeout: "1h", write_idle_timeout: "1h" } };
-/** Caddy's address matchers answer HTTP/3's early data with status 425, which not all clients retry. Earlier versions refuse this field. */
+/** Caddy's address matchers answer HTTP/3's early data with status 425, which not all clients retry. Older Caddys refuse this field. */
 const NO_EARLY_DATA = { since: "2.11.1", fields: { allow_0rtt: false } };
 
 /** Caddy adds the encoding to an ETag, and only removes it from If-None-Match. A conditional PUT would fail. */

@@ -1,10 +1,7 @@
 // What a door makes of stand-in addresses (src/net/stand-ins.ts). Their client is the host, as for its other containers, so `door.trust`
 // and the members see no difference. Only the checks of allowlists (visitors.ts) and of programs (host-programs.ts) tell them apart.
 
-import { someOf } from "../../base/text.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
-import { ignoresStandIns } from "../../controller/plan/stand-ins.ts";
-import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import { programsStandIn, STAND_IN_BLOCKS, standInsOfHost } from "../../net/stand-ins.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { type Route, subroute } from "../caddy-json.ts";
@@ -47,13 +44,4 @@ export function standInRoutes(all: readonly StandInRange[]): Route[] {
     handle: [{ handler: "vars", of_host: true }],
   };
   return all.length === 0 ? [] : [{ match: [FROM_STAND_IN], handle: [subroute([...routes, ofPrograms])] }];
-}
-
-/** `names`: the cluster's private names in the allowlists of this host's containers. */
-export function lenientHosts(nodes: readonly NodeRow[], names: readonly string[]): Diagnostic[] {
-  if (names.length === 0) return [];
-  return nodes.filter(ignoresStandIns).map(({ name }) => {
-    const warn = diagnostic("door-ignores-allowlists", name);
-    return warn`an allowlist on this host that has ${someOf(names)} opens all of the cluster's private sites, because host ${name} can't tell which ones a container may visit: ${remedy`upgrade Weft there`}`;
-  });
 }

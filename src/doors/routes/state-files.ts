@@ -29,7 +29,7 @@ export const hasStateFile = (name: string): Route => ({ file: { root: `${FOLDER}
 /** The placeholder for a state file's content. Caddy logs an error if there is no such state file. */
 export const stateText = (name: string): string => `{file.${STATE_FOLDER}/${name}}`;
 
-/** The same with the whole path, which is slower. Doors hash this text for affinity, so it must stay as in version 0.4.0. */
+/** The same with the whole path, which is slower. All doors of a cluster hash this text for affinity, so it must never change. */
 export const hashedStateText = (name: string): string => `{file.${FOLDER}/${STATE_FOLDER}/${name}}`;
 
 /** Gives the door's folder exactly these state files. `written`: those of the last call, which needn't be written again. */

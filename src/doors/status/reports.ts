@@ -55,7 +55,7 @@ export class Reports {
     const answers = (one: ServiceMemberView): boolean =>
       (one.isHere ? this.#controller.doors.whyUnanswered(service, port, one.sandbox.id) : failureOf(one, port)) === null;
     if (silent === undefined || members.some(answers)) return null;
-    return `host ${silent.host} hasn't reported whether its members answer on port ${port}: if it has an earlier version of Weft, upgrade it. A portable host can't check them`;
+    return `host ${silent.host} hasn't reported whether its members answer on port ${port}: check that it reaches a manager. A portable host can't check them`;
   }
 
   /** The warning about a firewall that drops visitors, if only other hosts have doors, and all of them report one. */

@@ -98,7 +98,6 @@ async function closedDoors(controller: DoorsOptions["controller"], stateDir: str
       nameServers: () => [],
       native: {
         connectTcp: () => Promise.reject(new Error("no namespaces")),
-        writeSysctls: async () => {},
         preferNewerListener: async () => {},
       },
       whyUnavailable: null,

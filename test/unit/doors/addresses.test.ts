@@ -1,6 +1,5 @@
 // The front door's fixed addresses, on one host and in a simulated cluster. Doors are sandboxes without a Caddy here.
 import { beforeEach, describe, expect, it } from "vitest";
-import { DOOR_ADDRESSES, FEATURES } from "../../../src/cluster/features.ts";
 import type { CreateNetworkRequest } from "../../../src/controller/types.ts";
 import type { DoorAddresses } from "../../../src/controller/views/door-addresses.ts";
 import { HostReports } from "../../../src/doors/cluster/host-reports.ts";
@@ -8,7 +7,7 @@ import { bareAddress } from "../../../src/net/text.ts";
 import { DOOR_LABELS } from "../../../src/records/doors.ts";
 import type { EndpointRecord } from "../../../src/records/records.ts";
 import { type Bench, startController } from "../../support/fakes/controller.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../support/sim/cluster-controllers.ts";
+import { ControlledCluster, type ControlledHost } from "../../support/sim/cluster-controllers.ts";
 
 const addressesOf = ({ ipv4, ipv6 }: EndpointRecord): string[] => [ipv4, ipv6].flatMap((one) => (one === null ? [] : bareAddress(one)));
 
@@ -189,21 +188,6 @@ describe("in a cluster", () => {
     await cluster.settle();
     expect((await cluster.finish(fill(later))).filter((one) => FOUR.includes(one))).toEqual([]);
     expect(await listedAt(later)).toMatchObject({ addresses: FOUR, warnings: [] });
-  });
-
-  it("lists none while a host has an earlier version", async () => {
-    const restart = async (features: typeof FEATURES): Promise<void> => {
-      worker.host.features = features;
-      await cluster.finish(startControlled(worker.host, cluster.world.random.bytes));
-      await cluster.compare();
-    };
-    await restart(FEATURES.filter(({ name }) => name !== DOOR_ADDRESSES));
-    expect(await listedAt(a)).toMatchObject({
-      addresses: [],
-      warnings: [expect.stringContaining(`the version of Weft on ${worker.host.name}`)],
-    });
-    await restart(FEATURES);
-    expect(await listedAt(a)).toMatchObject({ addresses: FOUR.slice(0, 2), warnings: [] });
   });
 
   it("doesn't list one that a sandbox has got before its host knew", async () => {

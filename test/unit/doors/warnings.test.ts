@@ -9,17 +9,16 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { inspectAll } from "../../../src/api/warnings.ts";
 import { createLogger } from "../../../src/base/log.ts";
-import { KNOWN_PROGRAMS } from "../../../src/cluster/features.ts";
-import { CERTIFICATE_PREFIX } from "../../../src/cluster/rows.ts";
+import { PROTOCOL_WORDS } from "../../../src/cluster/protocol-number.ts";
 import { type Config, loadConfig } from "../../../src/config/load.ts";
 import { type Code, type Diagnostic, diagnostic, isUrgent } from "../../../src/diagnostics/diagnostic.ts";
 import { storeOwn } from "../../../src/doors/certificates/requests.ts";
 import { Certificates } from "../../../src/doors/certificates/rows.ts";
-import { clusterHosts, outdatedDoors } from "../../../src/doors/cluster/hosts.ts";
 import { Doors } from "../../../src/doors/doors.ts";
 import { HostRows } from "../../../src/doors/host-rows.ts";
 import { domainWarnings, viewDomains } from "../../../src/doors/status/states.ts";
 import { parseDomains, parseStoredDomains } from "../../../src/net/domain.ts";
+import { FEATURES_OF_PREVIOUS_RELEASE } from "../../../src/previous-release/hosts.ts";
 import { DOOR, DOOR_LABELS, DOOR_NETWORK } from "../../../src/records/doors.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { expectRemedy, pasted, type Shown, sentences } from "../../support/diagnostics.ts";
@@ -49,7 +48,6 @@ async function doorsOf({ controller, host }: ControlledHost, door: Partial<Confi
     ...{ own: own ?? (await HostRows.open(new MemoryStore())), nameServers: () => nameServers, whyUnavailable: null },
     native: {
       connectTcp: () => Promise.reject(new Error("no namespaces")),
-      writeSysctls: async () => {},
       preferNewerListener: async () => {},
     },
     log: createLogger({ level: "silent", format: "json", to: { write() {} } }),
@@ -149,18 +147,18 @@ describe("the front door", () => {
     expect(text).toContain("everyone can visit a.example.com, which leads to the same port of service web as the restricted b.example.com");
   });
 
-  it("of an earlier version is reported while the cluster has a restricted domain", async () => {
+  it("of version 0.7.0 is reported while the cluster has a restricted domain", async () => {
     await site(manager, "web", "apps", "shop.example.com");
-    const services = () => manager.controller.doors.servicesWithDomains();
-    const { node, ...view } = manager.host.cluster!.nodes().find(({ isSelf }) => isSelf)!;
-    let features = node.features!.filter((name) => name !== KNOWN_PROGRAMS);
-    const read = () =>
-      outdatedDoors(clusterHosts([{ ...view, isSelf: false, node: { ...node, features, caddy: "2.11.4" } }], undefined), services());
+    const doors = await doorsOf(worker);
+    const nodes = worker.host.cluster!.nodes();
+    const spy = vi.spyOn(worker.host.cluster!, "nodes");
+    const withManager = ([...features]: readonly string[]): unknown =>
+      spy.mockReturnValue(nodes.map((one) => (one.isSelf ? one : { ...one, node: { ...one.node, features, caddy: "2.11.4" } })));
+    const read = () => doors.warnings().filter(({ code }) => code === "door-outdated");
+    withManager(FEATURES_OF_PREVIOUS_RELEASE);
     expect(read()).toEqual([]);
     await site(manager, "admin", "apps", "admin.example.com,from=lan");
-    await expectRemedy("door-outdated", read, () => {
-      features = [...node.features!];
-    });
+    await expectRemedy("door-outdated", read, () => withManager(PROTOCOL_WORDS));
   });
 
   it("finds a Caddy that is installed later", async () => {
@@ -185,7 +183,7 @@ describe("the front door", () => {
     await site(manager, "web", "own", "shop.example.com");
     for (const name of ["caddy", "weft-caddy"]) writeFileSync(join(folder, name), "#!/bin/sh\necho v2.11.9\n", { mode: 0o755 });
     const own = await HostRows.open(new MemoryStore());
-    await own.change([{ key: "started/door", before: null, after: `${join(folder, "caddy")} 1 1` }]);
+    await own.change([{ key: "caddy-from-path", before: null, after: true }]);
     let doors = await doorsOf(manager, {}, own);
     await doors.reconciler.lookForCaddy();
     const restart = async ({ remedy }: Shown): Promise<void> => {
@@ -250,18 +248,6 @@ describe("the front door", () => {
     const doors = await doorsOf(manager, { trust: ["127.0.0.1"] });
     const move = () => done(own.openService(false, { addresses: ["127.0.0.1"], httpPort: 80, httpsPort: 443 }));
     await expectRemedy("door-trust-ignored", () => doors.warnings(), move);
-  });
-
-  it("is only on a manager of an earlier version until that is upgraded", async () => {
-    await site(manager, "web", "apps", "shop.example.com");
-    const key = `${CERTIFICATE_PREFIX}apart/${manager.host.nodeId}`;
-    await done(manager.host.cluster!.doorRows.change([{ key, before: null, after: ["wiki"] }]));
-    const [doors, { reconciler }] = [await doorsOf(worker), await doorsOf(manager)];
-    await expectRemedy(
-      "door-old-manager",
-      () => doors.warnings(),
-      () => done(reconciler.share(reconciler.kinds())),
-    );
   });
 
   it("names the private sites whose CA a worker's own door changes, until it has the keys", async () => {

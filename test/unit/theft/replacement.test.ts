@@ -1,5 +1,6 @@
 // The replacement after a theft, on hosts with virtual time and real keys: host a leads, host b stands by, and host c is a worker. The real
 // issuer runs with a CA that answers as the test says. test/nightly/cluster-theft-domains.test.ts has real daemons and a real CA.
+
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/log.ts";
@@ -7,7 +8,6 @@ import type { NodeState } from "../../../src/cluster/admin.ts";
 import { readBackup } from "../../../src/cluster/backup.ts";
 import type { ClusterDoorRows, DoorRows } from "../../../src/cluster/door-rows.ts";
 import { DoorSecrets } from "../../../src/cluster/door-secrets.ts";
-import { FEATURES, REVOCATION, THEFT } from "../../../src/cluster/features.ts";
 import type { NodeRow, ServiceRow } from "../../../src/cluster/rows.ts";
 import { ORDER_MS } from "../../../src/doors/certificates/acme.ts";
 import { putZone } from "../../../src/doors/certificates/dns-zones.ts";
@@ -17,6 +17,7 @@ import { renew, storeOwn } from "../../../src/doors/certificates/requests.ts";
 import { Certificates, describe as described, earlierIn } from "../../../src/doors/certificates/rows.ts";
 import { stolenUse } from "../../../src/doors/certificates/stolen.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
+import { FEATURES_OF_PREVIOUS_RELEASE } from "../../../src/previous-release/hosts.ts";
 import type { Json } from "../../../src/store/store.ts";
 import { type Progress, Replacement, type ReplacementOptions } from "../../../src/theft/replacement.ts";
 import { createSiteAuthority, issueForSite } from "../../../src/trust/site-authority.ts";
@@ -49,6 +50,8 @@ let revoked: string[];
 let revoke: ReplacementOptions["revoke"];
 /** The serial numbers that doors still show, by the names of their hosts. */
 let stale: Record<string, string[]>;
+/** The names of the hosts that have version 0.7.0. */
+let outdated: Set<string>;
 
 const rowsOf = (host: SimHost): ClusterDoorRows => host.cluster!.doorRows;
 const certificates = (host = a): Certificates => new Certificates(rowsOf(host));
@@ -101,7 +104,8 @@ function clusterOf(host: SimHost): ReplacementOptions["cluster"] {
   const cluster = host.cluster!;
   const withDoor = (node: NodeRow): NodeRow => {
     const stolen = stolenUse(NO_ROWS, cluster.doorRows, () => stale[node.name] ?? []);
-    const isReporting = stateOf(node.name) === "ready" && node.features?.includes(REVOCATION);
+    if (outdated.has(node.name)) return { ...node, caddy: "2.11.4", features: [...FEATURES_OF_PREVIOUS_RELEASE] };
+    const isReporting = stateOf(node.name) === "ready";
     return { ...node, caddy: "2.11.4", ...(isReporting && { doorReport: JSON.stringify({ lists: [], stolen }) }) };
   };
   return {
@@ -172,6 +176,7 @@ async function expectUseless(stolen: Awaited<ReturnType<typeof backup>>): Promis
 }
 
 async function begin(): Promise<void> {
+  outdated = new Set();
   world = new World(random(1));
   a = new SimHost(world, 1);
   b = new SimHost(world, 2);
@@ -406,15 +411,11 @@ describe("the revocation", () => {
   });
 
   it("waits for a front door of version 0.7.0, but not for another such worker", async () => {
-    for (const host of [b, c]) {
-      host.features = FEATURES.filter(({ name }) => name !== REVOCATION);
-      await restart(host);
-    }
+    outdated = new Set([b.name, c.name]);
     const details = [`host ${b.name} can't tell which certificates it shows: upgrade Weft there`];
     expect((await replace()).steps.at(-1)).toMatchObject({ state: "blocked", details });
     expect(revoked).toEqual([]);
-    b.features = FEATURES;
-    await restart(b);
+    outdated.delete(b.name);
     expect((await replace()).isFinished).toBe(true);
   });
 
@@ -496,16 +497,6 @@ describe("the replacement is refused, and changes nothing,", () => {
   it("while a manager is missing, which may be the stolen one", async () => {
     await lose(b);
     await expectRefused(a, `no answer from ${b.name}`);
-  });
-
-  it("with a manager of an earlier version, but not with such a worker", async () => {
-    for (const host of [b, c]) {
-      host.features = FEATURES.filter(({ name }) => name !== THEFT);
-      await restart(host);
-    }
-    await expectRefused(a, `upgrade ${b.name}.`);
-    await world.finish("demote", a.cluster!.updateNode(b.nodeId, { role: "worker" }));
-    expect((await replace()).isFinished).toBe(true);
   });
 
   it("during a routine rotation", async () => {

@@ -94,15 +94,10 @@ it.each([
   expect([started, asked]).toEqual([running, ["http-01 at 0"]]);
 });
 
-it("has doors answer any token only during an order, or for an issuer that doesn't say so", () => {
-  const answers = (challenge: Challenge | null, isAlways: boolean): boolean =>
-    new Map(challengeFiles(NAME, { ...NO_ORDER, challenge }, "thumbprint", isAlways)).has(`answering/${NAME}`);
-  expect([answers(null, false), answers("dns-01", false), answers("http-01", false), answers(null, true)]).toEqual([
-    false,
-    false,
-    true,
-    true,
-  ]);
+it("has doors answer any token only during an order", () => {
+  const answers = (challenge: Challenge | null): boolean =>
+    new Map(challengeFiles(NAME, { ...NO_ORDER, challenge }, "thumbprint")).has(`answering/${NAME}`);
+  expect([answers(null), answers("dns-01"), answers("http-01")]).toEqual([false, false, true]);
 });
 
 it.each([

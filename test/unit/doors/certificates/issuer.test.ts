@@ -228,7 +228,7 @@ describe("what would make a challenge fail", () => {
     ["10.0.0.1", "10.9.9.9", { kind: "silent" }, "resolves to 10.9.9.9, which isn't a host of this cluster"],
     ["10.0.0.1", PUBLIC, { kind: "other", server: "" }, "which isn't a host of this cluster"],
     ["10.0.0.1", "10.0.0.1", { kind: "other", server: "nginx" }, "10.0.0.1:80 (host a) answers for shop.example.com with nginx"],
-    ["10.0.0.1", "10.0.0.1", { kind: "foreign" }, "with its own front door, which doesn't answer the cluster's challenges: upgrade Weft"],
+    ["10.0.0.1", "10.0.0.1", { kind: "foreign" }, "with its own front door, which doesn't answer the cluster's challenges: check that"],
     ["10.0.0.1", PUBLIC, { kind: "redirect" }, `${PUBLIC}:80 redirects the challenge for shop.example.com to HTTPS`],
     ["10.0.0.1", "10.0.0.1", { kind: "silent" }, "doesn't answer: open port 80 in its firewall"],
     ["10.0.0.1", "10.0.0.1", { kind: "refused" }, "refuses connections: open port 80"],

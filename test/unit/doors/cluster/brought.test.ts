@@ -97,7 +97,7 @@ describe("after the site has become the cluster's", () => {
       rows.change(new Certificates(rows).putOrder(BLOG, { challenge: "http-01", notBefore: new Date(1000).toISOString() }));
     const answered = (): string[] => {
       const rows = { ofCluster: new Certificates(shared), ofHost: new Certificates(own) };
-      const { files } = answersOf({ ...rows, kinds: kindsAt(0), guests: [], isIssuerSilent: false });
+      const { files } = answersOf({ ...rows, kinds: kindsAt(0), guests: [] });
       return [...files.keys()].filter((path) => path.startsWith("answering/"));
     };
     await order(own);

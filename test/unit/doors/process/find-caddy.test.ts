@@ -26,10 +26,16 @@ afterEach(() => {
 
 const install = (path: string, script: string): void => writeFileSync(path, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
 
-/** Writes the row that a door gets when it starts, as in 0.5.0. Null: the door is removed. */
+/** Writes the row that a door gets when it starts. Null: the door is removed. */
 function runDoor(path: string | null): Promise<void> {
   const stamp = path && `${path} ${statSync(path).size} ${statSync(path).mtimeMs}`;
   return rows.change([{ key: "started/door", before: rows.get("started/door"), after: stamp }]);
+}
+
+/** The host's door runs the Caddy in PATH, and a search has noted that. */
+async function runDoorFromPath(): Promise<void> {
+  await runDoor(inPath);
+  await rows.change([{ key: "caddy-from-path", before: null, after: true }]);
 }
 
 /** What a daemon that has just started finds, and its warning's code. */
@@ -61,8 +67,9 @@ it("lets no Caddy take over that appears in PATH later", async () => {
 
 it("keeps the one in PATH that a door runs, also after its upgrade and a time without domains", async () => {
   install(inPath, "echo v2.11.2");
-  install(packaged, "echo v2.11.9-weft");
   await runDoor(inPath);
+  await found();
+  install(packaged, "echo v2.11.9-weft");
   install(inPath, "echo v2.11.10");
   expect(await found()).toEqual([inPath, "caddy-from-path"]);
   await runDoor(null);
@@ -77,8 +84,7 @@ it.each([
   ["tells no version", (): unknown => install(inPath, "exit 1")],
 ])("stays with the package's once the one in PATH %s", async (_, change) => {
   for (const path of [inPath, packaged]) install(path, "echo v2.11.9");
-  await runDoor(inPath);
-  await found();
+  await runDoorFromPath();
   change();
   expect(await found()).toEqual([packaged, undefined]);
   await runDoor(packaged);
@@ -89,8 +95,7 @@ it.each([
 
 it("doesn't return to PATH when the setting that has left it is removed", async () => {
   for (const path of [inPath, packaged]) install(path, "echo v2.11.9");
-  await runDoor(inPath);
-  await found();
+  await runDoorFromPath();
   expect(await found(packaged)).toEqual([packaged, undefined]);
   await runDoor(packaged);
   await found(packaged);
@@ -105,16 +110,17 @@ it("doesn't warn about a link to the package's", async () => {
 });
 
 it("finds its Caddy although the store refuses changes", async () => {
-  for (const path of [inPath, packaged]) install(path, "echo v2.11.9");
+  install(inPath, "echo v2.11.9");
   await runDoor(inPath);
-  vi.spyOn(rows, "change").mockRejectedValue(new Error("no space left on device"));
-  expect(await found()).toEqual([inPath, "caddy-from-path"]);
+  const change = vi.spyOn(rows, "change").mockRejectedValue(new Error("no space left on device"));
+  expect(await found()).toEqual([inPath, undefined]);
+  expect(change).toHaveBeenCalled();
 });
 
 it.each(["PATH", "the package"])("doesn't replace the one from %s because it is slow", async (source) => {
   const used = source === "PATH" ? inPath : packaged;
   for (const path of [inPath, packaged]) install(path, path === used ? "read -r never" : "echo v2.11.9");
-  await runDoor(used);
+  await (used === inPath ? runDoorFromPath() : runDoor(used));
   expect(await new CaddyFinder(null, rows, packaged, 50).find()).toMatchObject({ path: used, version: "unknown" });
 });
 

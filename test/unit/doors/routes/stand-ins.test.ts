@@ -1,17 +1,16 @@
 // A worker's containers with allowlists at the cluster's door: the addresses that they get, and what the manager's door learns of them.
 // test/nightly/domains-joined.test.ts has the real Caddy.
+
 import { beforeEach, expect, it } from "vitest";
-import { DOOR_REPORTS, FEATURES, type Feature, KNOWN_PROGRAMS } from "../../../../src/cluster/features.ts";
 import { HostReports, standInsOf } from "../../../../src/doors/cluster/host-reports.ts";
-import { lenientHosts, standInRanges } from "../../../../src/doors/routes/stand-ins.ts";
+import { standInRanges } from "../../../../src/doors/routes/stand-ins.ts";
 import { parseAddress } from "../../../../src/net/address.ts";
 import { parseDomains } from "../../../../src/net/domain.ts";
 import { containsAddress, parsePrefix } from "../../../../src/net/prefix.ts";
 import { standInAddress } from "../../../../src/net/stand-ins.ts";
 import { bareAddress } from "../../../../src/net/text.ts";
 import { privateVisitors } from "../../../../src/records/private-visitors.ts";
-import { expectRemedy } from "../../../support/diagnostics.ts";
-import { ControlledCluster, type ControlledHost, startControlled } from "../../../support/sim/cluster-controllers.ts";
+import { ControlledCluster, type ControlledHost } from "../../../support/sim/cluster-controllers.ts";
 
 let cluster: ControlledCluster;
 let manager: ControlledHost;
@@ -51,7 +50,7 @@ it("gives only sandboxes with a list a stand-in, as soon as the cluster has a pr
   expect(standInOf(limited)).toBeUndefined();
   await addPrivateNames();
   expect([standInOf(limited), standInOf(free)]).toEqual([expect.any(String), undefined]);
-  // That is all that a door of an earlier version knows.
+  // A door that doesn't know the stand-in takes it for a stranger.
   expect(privateVisitors(["local"], { attached: [], own: [] }).some((one) => isIn(one, standInOf(limited)!))).toBe(false);
   const ranges = standInRanges(manager.host.cluster!.nodes().map(({ node }) => node));
   expect(ranges.filter(({ range }) => isIn(range, standInOf(limited)!))).toMatchObject([{ client: worker.host.address }]);
@@ -86,41 +85,11 @@ it("opens only the common names if two lists get the same address", () => {
   }
 });
 
-it("keeps an allowed private name working while the manager has an earlier version, and opens none for a public name", async () => {
-  await addPrivateNames();
-  const addresses = [await start("private", ["one.internal:443"]), await start("public", ["shop.example.com:443"])];
-  const withVersion = async (features: readonly Feature[]): Promise<(string | undefined)[]> => {
-    manager.host.features = features;
-    await done(startControlled(manager.host, cluster.world.random.bytes));
-    await cluster.compare();
-    return addresses.map(standInOf);
-  };
-  expect(await withVersion(FEATURES.filter(({ name }) => name !== DOOR_REPORTS))).toEqual([undefined, expect.any(String)]);
-  expect(await withVersion(FEATURES)).toEqual([expect.any(String), expect.any(String)]);
-});
-
-it("gives a host's programs a stand-in of their own, once no door can have an earlier version", async () => {
+it("gives a host's programs a stand-in of their own", async () => {
   await addPrivateNames();
   const limited = await start("limited", ["example.org"]);
-  const withVersion = async (features: readonly Feature[]): Promise<string[]> => {
-    manager.host.features = features;
-    await done(startControlled(manager.host, cluster.world.random.bytes));
-    await cluster.compare();
-    return (worker.nat.plan.programs ?? []).map(({ as }) => as);
-  };
-  expect(await withVersion(FEATURES.filter(({ name }) => name !== KNOWN_PROGRAMS))).toEqual([]);
-  const addresses = await withVersion(FEATURES);
+  const addresses = worker.nat.plan.programs!.map(({ as }) => as);
   const ranges = standInRanges(manager.host.cluster!.nodes().map(({ node }) => node));
   expect(addresses).toEqual(ranges.filter(({ client }) => client === worker.host.address).map(({ programs }) => programs));
   expect(addresses).not.toContain(standInOf(limited));
-});
-
-it("names such a manager", async () => {
-  const { node } = worker.host.cluster!.nodes().find(({ isSelf }) => !isSelf)!;
-  let features = node.features!.filter((name) => name !== DOOR_REPORTS);
-  expect(lenientHosts([{ ...node, features }], [])).toEqual([]);
-  const upgrade = (): void => {
-    features = node.features!;
-  };
-  await expectRemedy("door-ignores-allowlists", () => lenientHosts([{ ...node, features }], ["one.internal"]), upgrade);
 });
