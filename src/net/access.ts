@@ -104,7 +104,7 @@ function checkHash(user: string, given: string, refuse: Refuse): string {
 /** Returns it as it is stored. */
 export function checkAccess(access: Access, refuse: Refuse): Access {
   const { from = [], passwords = {}, auth: givenAuth, ...switches } = access;
-  // As in allowed_emails=anna@example.com. Hosts of earlier versions only read the escaped form.
+  // As in allowed_emails=anna@example.com. `AUTH` only accepts the escaped form.
   const auth = givenAuth?.replace(/(?<=\?.*)@/g, "%40");
   const hashes = Object.entries(passwords).map(([user, hash]) => [user, checkHash(user, hash, refuse)] as const);
   if (auth !== undefined && tryParseAuth(auth) === null)

@@ -124,10 +124,10 @@ export const isWithin = (path: string, outer: string): boolean => `${path}/`.sta
 /** Reports whether the service's members get its requests. */
 export const leadsToMembers = ({ redirect, to }: Pick<Domain, "redirect" | "to">): boolean => redirect === null && to === undefined;
 
-/** Reports whether it has an option that Weft 0.3.0 would ignore, although it matters. */
+/** Reports whether it has a restriction, `strip` or `to`. */
 export const hasLaterOptions = (domain: Domain): boolean => isRestricted(domain) || domain.strip !== undefined || domain.to !== undefined;
 
-/** Reports whether it has `token`, `preflight` or `plain`, which Weft 0.5.0 ignores. */
+/** Reports whether it has `token`, `preflight` or `plain`. */
 export const hasRequestOptions = (domain: Domain): boolean => Boolean(domain.passesToken || domain.passesPreflights || domain.isPlain);
 
 /** Hosts with hundreds of domains look each up several times. Lists of domains never change. */
@@ -217,7 +217,8 @@ export function checkDomain(domain: Domain): Domain {
   const redirect = target === null ? null : checkRedirect(target, { name, path }, refuse);
   if (redirect !== null && (port !== null || protocol !== "http"))
     refuse(`a redirect doesn't reach members, so leave out port and ${protocol === "https" ? protocol : "h2c"}`);
-  if (redirect !== null && (hasLaterOptions(domain) || hasRequestOptions(domain) || domain.isPublic))
+  const changesRoute = domain.strip !== undefined || domain.to !== undefined;
+  if (redirect !== null && (changesRoute || isRestricted(domain) || hasRequestOptions(domain) || domain.isPublic))
     refuse(`a redirect has no other options: give them to ${redirect}`);
   const strip = domain.strip?.replace(/\/$/, "");
   if (strip !== undefined && (strip === "" || !isWithin(path, strip)))
@@ -287,7 +288,7 @@ function withOption(last: Domain, word: string, wrong: (why: string) => Error): 
   if (word === "plain") return { ...last, isPlain: true };
   if (word === "http") throw wrong("http isn't an option: to serve visitors by plain HTTP, write plain. Containers get HTTP by default");
   if (key === "strip") return { ...last, strip: value ?? last.path };
-  // Earlier versions read "example.com/" as the name alone.
+  // "example.com/" means the name alone.
   if (key === "redirect") return { ...last, redirect: withoutScheme(value ?? "").replace(/^([^/]+)\/$/, "$1") };
   if (key === "from" && value !== undefined) {
     check({ from: [value] });

@@ -4,7 +4,7 @@
 //
 // Other hosts have the same private subnets, so a container can't keep its own address at the cluster's door. The host's address would
 // make it a local visitor of all private sites. So it gets a *stand-in*: a reserved address that says which host it is on, and which
-// private names it may visit. A door that doesn't know the address, as one of an earlier version, takes it for a stranger's.
+// private names it may visit. A door that doesn't know the address takes it for a stranger's.
 import { createHash } from "node:crypto";
 import { type Family, formatAddress } from "./address.ts";
 import { formatPrefix, parsePrefix } from "./prefix.ts";

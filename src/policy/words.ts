@@ -79,7 +79,7 @@ const plainWord = (word: string): string =>
     .replace(URL_FORM, (_, secure: string, host: string, port?: string) => host + (port ?? (secure ? ":443" : ":80")))
     .replace(/(?<=:[\d-]+\/)(?:tcp|udp|sctp)$/i, (protocol) => protocol.toLowerCase());
 
-/** The entries of a list as people write it, in the spelling that all versions read. A text without any has one empty word. */
+/** The entries of a list as people write it, in the spelling in which they are stored. A text without any has one empty word. */
 export function allowlistWords(text: string): string[] {
   // A block of text may look like a list of YAML.
   const words = listWords(text).flatMap((part) => part.replace(/^-\s+/, "").split(SEPARATOR));

@@ -4,8 +4,8 @@
 //   one replica has a restriction that another lacks              ├─> the doors answer 503, and `weft domain ls` says why
 //   the service doesn't have the restrictions of the labels yet  ─┘
 //
-// Each host works that out from the claims. Doors of earlier versions don't, so a container also stays out of a service that lacks one of
-// its restrictions.
+// Each host works that out from the claims. A door may not have the newest one yet, so a container also stays out of a service that lacks
+// one of its restrictions.
 
 import { isDeepStrictEqual } from "node:util";
 import { WeftError } from "../base/errors.ts";

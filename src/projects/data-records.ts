@@ -4,7 +4,7 @@
 //   sharing/NAME   a host's own record: what it has to remember about the project through `docker compose down`
 //   claims         have the field `data`, with what a host's containers look like now (records.ts)
 //
-// Both have their own keys, because earlier versions delete a `project/NAME` that has no settings.
+// Both have their own keys, because a `project/NAME` that has no settings is deleted.
 import { z } from "zod";
 import { readBy, row } from "../records/read.ts";
 

@@ -1,7 +1,7 @@
 // The labels with which containers ask for a service, and what a service owes to them.
 //
 // A service that labels made has the label `weft.from-labels`, which lists the domains that came from them. So every host can tell these
-// from what users have added, also one of an earlier version.
+// from what users have added.
 import { WeftError } from "../base/errors.ts";
 import { render } from "../base/phrase.ts";
 import { type Domain, domainText } from "../net/domain.ts";

@@ -1,9 +1,9 @@
-// What is stored of projects, on each host and as rows of the cluster. Earlier versions ignore both kinds of key.
+// What is stored of projects, on each host and as rows of the cluster.
 //
 //   project/NAME        what users have attached to networks and services that don't exist at the moment. Only a user's command deletes it
 //   claim/NAME[/NODE]   what a host's containers ask for. A host rewrites it from its containers, and it doesn't expire
 //
-// While a network or service exists, its own record has the settings. So all commands work as for other objects, also on earlier versions.
+// While a network or service exists, its own record has the settings. So all commands work as for other objects.
 
 import { z } from "zod";
 import { RESTRICTIONS } from "../net/access.ts";
@@ -68,7 +68,7 @@ const awaitedPlace = row({
   composeName: text,
   /** Only its name and path. */
   domain: z.object(domainFields),
-  /** The kinds of restriction that it has. Absent: the label can't be read, or the host has an earlier version. */
+  /** The kinds of restriction that it has. Absent: the label can't be read, or the host runs 0.7.0. */
   kinds: z.array(z.enum(RESTRICTIONS)).exactOptional(),
   /** Set if the label is known to be the user's. An image's label mustn't close a part of another project's site. */
   isGiven: z.literal(true).exactOptional(),
@@ -92,7 +92,7 @@ const claim = row({
   isListed: z.literal(true).exactOptional(),
   services: z.array(serviceClaim).max(CLAIM_LIMITS.services),
   copies: z.array(copy).max(CLAIM_LIMITS.services).exactOptional(),
-  /** Absent: it has no container on the cluster's networks, or its host's version doesn't know owners. */
+  /** Absent: it has no container on the cluster's networks, or version 0.5.0 has stored it. */
   data: claimedData.exactOptional(),
   /** Doors keep these closed until a service has them. A project that has never started has a claim with nothing else. */
   awaited: z.array(awaitedPlace).max(CLAIM_LIMITS.services).exactOptional(),

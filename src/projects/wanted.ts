@@ -367,7 +367,7 @@ const askedBy = (asks: readonly Ask[]): Domain[] => [
   ...new Map(asks.flatMap(({ domains, isStopped }) => (isStopped ? [] : (domains ?? []))).map((one) => [domainText(one), one])).values(),
 ];
 
-/** Reports whether the service has members whose labels aren't known, such as those on a host of an earlier version. */
+/** Reports whether the service has members whose labels aren't known, such as those on a host whose claim hasn't arrived. */
 const hasUnknownMembers = ({ unlabelled }: LiveService, asks: readonly Ask[]): boolean =>
   [...unlabelled].some((host) => !asks.some((ask) => ask.host === host));
 

@@ -37,7 +37,7 @@ export interface NetworkRecord {
   readonly attachable: boolean;
   /** Whether it is the ingress network. */
   readonly ingress: boolean;
-  /** For a cluster's ingress network: whether Weft has created it, and not a user. Absent: an earlier version didn't record that. */
+  /** Only a cluster's ingress network has this: whether Weft has created it, and not a user. */
   readonly isAutomatic?: boolean;
   /** Set on the predefined `bridge` while nothing uses it. The host then has no interface on it. */
   readonly isIdle?: true;

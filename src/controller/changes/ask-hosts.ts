@@ -2,7 +2,7 @@
 // row (plan/in-use.ts), so a command doesn't have to connect to all of them.
 //
 // A row may be some seconds old, so up to four hosts are asked anyway: all in a small cluster, and otherwise those whose rows show a
-// conflict. Hosts without a row, such as those with earlier versions, are always asked. If they don't answer, they are named.
+// conflict. Hosts that have no row yet are always asked. If they don't answer, they are named.
 
 import { systemTimers, within } from "../../base/clock.ts";
 import type { InUse, NodeRow } from "../../cluster/rows.ts";
@@ -53,7 +53,7 @@ export async function askHosts<T extends object>(context: Context, question: Que
   return (await Promise.all(answers)).flat();
 }
 
-/** Null: the host doesn't answer in time, or doesn't know the question. */
+/** Null: the host doesn't answer in time. */
 async function ask<T>(context: Context, node: NodeRow, question: Question<T>, ms: number): Promise<T | null> {
   const place = callPlace(context, node);
   if (place === null) return null;

@@ -12,15 +12,14 @@ import type { ViewContext } from "../state/context.ts";
 import type { DomainChanges } from "../types.ts";
 import { composeServices } from "../views/compose-names.ts";
 import { declaredNames } from "../views/declared-names.ts";
-import { whyIgnored } from "../views/ignored-options.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
 
-/** Returns the service with the changes. Fields that would be empty are left out, so rows stay as earlier versions write them. */
+/** Returns the service with the changes. Fields that would be empty are left out. */
 export function withDomains(context: Records, service: ServiceRecord, changes: DomainChanges): ServiceRecord {
   const { domains: _, passwords: __, auth: before, ...rest } = service;
   const domains = changedDomains(context, service, changes);
-  if (service.cluster) checkForCluster(context, domains, changes);
+  if (service.cluster) checkForCluster(domains);
   const passwords = storedPasswords(changedPasswords(service, changes), domains);
   const auth = changes.auth === undefined ? before : changes.auth === null ? undefined : checkAuth(context, service, changes.auth);
   if (domains.length === 0 && (Object.keys(changes.passwordAdd ?? {}).length > 0 || changes.auth)) {
@@ -43,16 +42,13 @@ function refuseIdleToken(domains: readonly Domain[], { domainAdd = [] }: DomainC
     );
 }
 
-function checkForCluster({ cluster }: Records, domains: readonly Domain[], { domainAdd = [] }: DomainChanges): void {
+function checkForCluster(domains: readonly Domain[]): void {
   // Otherwise a label on one host could make another host's door open that host's ports, or its LAN.
   const outward = domains.find(({ to }) => to !== undefined);
   if (outward !== undefined)
     throw forbidden(
       `${domainText(outward)} has to=, so only this host can serve it, but its service belongs to the cluster: use a bridge network, which a Compose file chooses with \`weft.driver: bridge\` in driver_opts`,
     );
-  // A leader of an earlier version doesn't know that this is a feature.
-  const ignored = whyIgnored(cluster, domainAdd);
-  if (ignored !== null) throw forbidden(`${ignored}: upgrade Weft there, or use a bridge network`);
 }
 
 /** A command that doesn't say who may visit leaves that as it is. It can't overrule a label, which returns with the next `up`. */

@@ -38,7 +38,7 @@ export function withFamilyOptions(request: CreateNetworkRequest): CreateNetworkR
   return { ...request, ...(enableIpv4 === undefined ? {} : { enableIpv4 }), ...(enableIpv6 === undefined ? {} : { enableIpv6 }), options };
 }
 
-/** The request with its lists in the stored form: in words that each host of a cluster understands, whatever its version. */
+/** The request with its lists in the stored form, which has one spelling for each entry. */
 export function withPlainLists(request: CreateNetworkRequest): CreateNetworkRequest {
   const options = { ...request.options, ...labelledLists(request.labels ?? {}, request.options ?? {}) };
   for (const list of ["egress", "ingress"] as const) {

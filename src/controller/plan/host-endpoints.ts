@@ -114,7 +114,7 @@ export function hostRow({ cluster }: Pick<PlanContext, "cluster">, network: Netw
   let row = rows.get(network);
   if (row === undefined) {
     const { id, mac, ipv4, ipv6 } = network.host;
-    // Hosts with earlier versions always answer to the start of the sandbox's ID.
+    // A row needs a name, and this one can't take a sandbox's.
     const name = node.slice(0, 12);
     row = {
       endpoint: {

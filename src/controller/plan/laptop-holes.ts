@@ -1,7 +1,7 @@
 // The addresses that the subnets in a laptop's allowlist don't include, even if they appear after the list was made.
 //
-// No laptop reaches this host. A grant doesn't reach front doors either, unless it names them: they lead to the sites of other networks,
-// and a door on another host may be of an earlier version, which serves all of them to any neighbour.
+// No laptop reaches this host. A grant doesn't reach front doors either, unless it names them, because they lead to the sites of other
+// networks.
 import { addressBits, parseAddress } from "../../net/address.ts";
 import { formatPrefix, parsePrefix, prefixOf, prefixWithout } from "../../net/prefix.ts";
 import { bareAddress } from "../../net/text.ts";

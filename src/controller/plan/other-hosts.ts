@@ -136,12 +136,10 @@ function rowsWithName(cluster: Cluster, networkId: Id, name: string): readonly E
   return names.get(name) ?? [];
 }
 
-/** Compose numbers a service's containers on each host. Hosts of earlier versions report no project, but the service's name as an alias. */
+/** Compose numbers a service's containers on each host. */
 function isReplica(row: EndpointRow, own: ComposeNames | null): boolean {
-  if (own === null) return false;
   const names = composeNamesIn(asPublished(row));
-  if (names !== null) return isSameService(own, names);
-  return row.name.startsWith(own.project) && row.aliases.includes(own.composeName);
+  return own !== null && names !== null && isSameService(own, names);
 }
 
 /**

@@ -1,6 +1,5 @@
 // The overlays that Weft creates for a cluster by itself: `ingress`, and the network of the front doors. Users have chosen nothing about
 // them, so Weft encrypts them whenever that is needed, also after it has created them. They never become plain again.
-import { ENCRYPTS_LATER } from "../../cluster/features.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import { isSameSite } from "../../cluster/sites.ts";
 import { isGlobalAddress } from "../../net/address.ts";
@@ -16,12 +15,9 @@ export const INGRESS_NETWORK = "ingress";
 
 type Records = Pick<ViewContext, "cluster" | "drivers" | "state">;
 
-/** Reports whether Weft has created the network. Earlier versions didn't record that, but always gave `ingress` the same settings. */
-export function isOwnOverlay(network: NetworkRecord): boolean {
-  const { cluster, name, enableIpv6, options, labels, isAutomatic } = network;
-  if (!isMesh(network)) return cluster && name === DOOR_NETWORK && isDoor(network);
-  return isAutomatic ?? (name === INGRESS_NETWORK && enableIpv6 && Object.keys({ ...options, ...labels }).length === 0);
-}
+/** Reports whether Weft has created the network. */
+export const isOwnOverlay = (network: NetworkRecord): boolean =>
+  isMesh(network) ? network.isAutomatic === true : network.cluster && network.name === DOOR_NETWORK && isDoor(network);
 
 function allHosts({ cluster }: Pick<Records, "cluster">): readonly NodeRow[] {
   const self = cluster?.node(cluster.self?.id ?? "");
@@ -53,12 +49,6 @@ const leadsToEncrypted = (context: Records): boolean =>
 /** Reports whether the network is one of Weft's own, and is plain although it shouldn't be. */
 export const lacksEncryption = (context: Records, network: NetworkRecord): boolean =>
   isOwnOverlay(network) && !isEncrypted(context, network) && (areHostsFar(context) || (isMesh(network) && leadsToEncrypted(context)));
-
-/** The names of the hosts whose version keeps a network from becoming encrypted. */
-export const outdatedHosts = (context: Pick<Records, "cluster">): string[] =>
-  allHosts(context)
-    .flatMap(({ name, features }) => (features?.includes(ENCRYPTS_LATER) ? [] : name))
-    .sort();
 
 /** Reports whether the cluster has encrypted the network, and this host has yet to follow. */
 export const becomesEncrypted = (context: Pick<Records, "cluster" | "drivers">, network: NetworkRecord): boolean =>

@@ -3,7 +3,6 @@
 // It is computed on demand from the containers and the rows. So a spare has no name from its Join on, before anything is stored.
 
 import { isAdmitted, mayDeploy } from "../../cluster/deploy.ts";
-import { OWNERS, PROJECT_IDS } from "../../cluster/features.ts";
 import { type EndpointRow, isOfHost, type NodeRow } from "../../cluster/rows.ts";
 import { answersForOthers, type Role } from "../../projects/data/answering.ts";
 import { type Host, projectOnHost } from "../../projects/data/hosts.ts";
@@ -82,25 +81,18 @@ export function placementOf(context: PlacementContext, project: string): Placeme
 export function hostFor({ cluster }: Pick<ViewContext, "cluster">, project: string, node: NodeRow): Host {
   const serves = (): boolean =>
     cluster?.services()?.some(({ service }) => service.project === project && isAdmitted(node, service)) ?? false;
-  const ignoresIds = !node.features?.includes(PROJECT_IDS);
-  return { node: node.id, name: node.name, number: node.number, mayDeploy: mayDeploy(node) || serves(), ignoresIds };
+  return { node: node.id, name: node.name, number: node.number, mayDeploy: mayDeploy(node) || serves() };
 }
 
-/** Reports whether a manager answers, and all of them keep the row of owners. */
+/** Reports whether a manager answers that keeps the row of owners. A cluster of Kubernetes has none. */
 export const mayStoreOwners = (context: Pick<ViewContext, "cluster">): boolean =>
-  context.cluster?.isConnected === true && projectRows(context)?.lackingManagers(OWNERS).length === 0;
+  context.cluster?.isConnected === true && projectRows(context) !== undefined;
 
-/** Reports whether all managers know the ids of projects. */
-export const managersKnowIds = (context: Pick<ViewContext, "cluster">): boolean =>
-  projectRows(context)?.lackingManagers(PROJECT_IDS).length === 0;
-
-/** The owners that this host remembers. A laptop's don't count, and neither do any while a manager doesn't record the times. */
+/** The owners that this host remembers. A laptop's don't count. */
 export function ownersSeenHere(context: PlacementContext, project: string): readonly OwnerDecision[] {
   const { seen } = sharingOf(context, project);
   const node = context.cluster?.node(context.cluster.self?.id ?? "");
-  return node !== undefined && seen?.node === node.id && hostFor(context, project, node).mayDeploy && managersKnowIds(context)
-    ? seen.owners
-    : [];
+  return node !== undefined && seen?.node === node.id && hostFor(context, project, node).mayDeploy ? seen.owners : [];
 }
 
 /** Null: this host isn't in a cluster. `now`: the time of a move that this finds. */
@@ -113,12 +105,10 @@ export function placementFacts(context: PlacementContext, project: string, now: 
     const other = cluster.node(claim.node!);
     return other === undefined ? [] : { claim, host: hostFor(context, project, other) };
   });
-  const mayHaveId = managersKnowIds(context);
-  const reported = claims.flatMap(({ claim, host }) => (mayHaveId && host.mayDeploy ? (claim.newerOwners ?? []) : []));
+  const reported = claims.flatMap(({ claim, host }) => (host.mayDeploy ? (claim.newerOwners ?? []) : []));
   return {
     row: survey.rows.get(project),
     seen: [...ownersSeenHere(context, project), ...reported],
-    mayHaveId,
     host: hostFor(context, project, node),
     others: claims.flatMap(({ claim, host }) => (claim.names.length === 0 ? [] : projectOnHost(host, claim))),
     containers: ownContainers(context, project, survey.containers.get(project) ?? []),
@@ -210,7 +200,7 @@ export function answersHere(context: PlacementContext, row: EndpointRow): boolea
   return answersForOthers(entry, composeName, row.node, part);
 }
 
-/** The containers whose aliases other hosts don't get, so that versions without owners or roles don't use them either. */
+/** The containers whose aliases other hosts don't get, so that a host doesn't use them before it has their claim. */
 export const unpublishedContainers = (context: PlacementContext): SandboxRecord[] =>
   [...surveyOf(context).containers.values()].flat().flatMap((one) => {
     const isOnLaptop = roleHere(context, one) === "own" && !placementOf(context, one.project).here!.part.mayDeploy;

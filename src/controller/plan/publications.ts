@@ -298,7 +298,7 @@ function closedWarning(
   const why = "because its rules can't tell apart clients that Docker relays";
   if (closed.some(({ hostAddress }) => !isIpv6(hostAddress)))
     return warn`its ports are closed to other machines, ${why}: ${remedy`publish them with ${publishLabel(ports)} instead, or remove iptables=false from Docker's settings`}`;
-  // Older versions don't start with ip6tables alone.
+  // Docker before 27 doesn't start with ip6tables alone.
   const inDocker = "set ip6tables=true in Docker's settings, and before Docker 27 also experimental=true";
   const other = targets.some(({ family }) => family === 6) ? inDocker : "add IPv6 to its network";
   return warn`its ports are closed over IPv6, ${why}: ${remedy`${isRestricted ? "" : "publish them at 0.0.0.0, or "}${other}`}`;

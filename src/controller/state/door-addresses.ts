@@ -5,7 +5,7 @@
 //
 // The key is the subnet, so a record outlives `docker compose down`. The pools don't know these addresses: each request checks them
 // (changes/endpoints/beside-doors.ts). In a cluster, hosts report their lists (src/doors/cluster/host-reports.ts) and store each other's,
-// so an address stays reserved when its host is removed. Earlier versions delete these keys as leftovers.
+// so an address stays reserved when its host is removed.
 import { z } from "zod";
 import { orNull } from "../../base/errors.ts";
 import { mayDeploy } from "../../cluster/deploy.ts";

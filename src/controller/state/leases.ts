@@ -37,13 +37,11 @@ export interface EngineAddress extends AddressOnNetwork {
 export const keptKey = ({ network, address }: AddressOnNetwork): string => keptAddressKey(network, canonicalAddress(bareAddress(address)));
 
 /** What engines held when the last daemon ended, with prefix lengths. */
-export function keptAddresses(state: Pick<State, "ipam" | "networks" | "endpointsOfNetwork">): readonly AddressOnNetwork[] {
+export function keptAddresses(state: Pick<State, "ipam" | "networks">): readonly AddressOnNetwork[] {
   return [...state.ipam].flatMap(([key, address]) => {
     if (!key.startsWith(KEPT_ADDRESS_PREFIX) || typeof address !== "string") return [];
     const [network = ""] = key.slice(KEPT_ADDRESS_PREFIX.length).split("/");
-    // Earlier versions didn't delete the key when an endpoint got the address.
-    const isFree = !state.endpointsOfNetwork(network).some(({ ipv4, ipv6 }) => ipv4 === address || ipv6 === address);
-    return state.networks.has(network) && isFree ? [{ network, address }] : [];
+    return state.networks.has(network) ? [{ network, address }] : [];
   });
 }
 

@@ -107,11 +107,9 @@ export const projectsOf = featureState(() => new ProjectBook());
 export type HasProjects = Pick<ViewContext, "features" | "cluster">;
 type Writer = HasProjects & { readonly store: Store };
 
-/** Undefined: this host isn't in a cluster, or one of its managers doesn't know projects. */
-export function projectRows({ cluster }: Pick<HasProjects, "cluster">): ProjectRows | undefined {
-  const rows = cluster?.self ? cluster.projectRows : undefined;
-  return rows?.lackingManagers().length === 0 ? rows : undefined;
-}
+/** Undefined: this host isn't in a cluster of Weft. */
+export const projectRows = ({ cluster }: Pick<HasProjects, "cluster">): ProjectRows | undefined =>
+  cluster?.self ? cluster.projectRows : undefined;
 
 /** The restricted domains of this host's containers, whether they run or not, by project. */
 export function awaitedHere(context: Pick<HasProjects, "features">): ReadonlyMap<string, readonly AwaitedPlace[]> {

@@ -6,7 +6,7 @@
 //   claimed ─> spare ─ a container gets it ─> kept for its name ─ the name gets another ─> retired ─> released
 //                                                └─ a day after the name's last container ─────────────┘
 //
-// Each address has its own record, because Docker requests each family separately. Earlier versions delete these keys as leftovers.
+// Each address has its own record, because Docker requests each family separately.
 import { z } from "zod";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { DEFAULT_IPAM } from "../../ipam/ipam.ts";

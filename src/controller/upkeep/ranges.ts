@@ -70,8 +70,8 @@ export async function rangesOfCluster(context: RangeContext): Promise<Ranges> {
     });
   }
   const others = networks.length === 0 ? [] : (cluster?.otherNodes() ?? []);
-  // Earlier versions refuse packets that aren't encapsulated.
   const self = cluster?.node(cluster.self?.id ?? "");
+  // flannel's VXLAN nodes refuse packets that aren't encapsulated.
   const near = others.filter((node) => (self === undefined ? !node.isRoaming : isSameSite(self, node)) && node.features?.includes(DIRECT));
   const narrow = near.filter(({ mtuBytes }) => mtuBytes !== undefined && mtuBytes < underlay.mtuBytes);
   // Another host only accepts plain packets in the families in which it knows this one.

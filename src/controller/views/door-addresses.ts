@@ -1,8 +1,7 @@
 // The addresses that apps can trust as the front door's (state/door-addresses.ts), for `weft domain addresses`. An address that a
 // container has or could get is never listed: a warning says why it is missing.
 import { command, type Phrase, remedy, render, say } from "../../base/phrase.ts";
-import { compareText, someOf } from "../../base/text.ts";
-import { DOOR_ADDRESSES } from "../../cluster/features.ts";
+import { compareText } from "../../base/text.ts";
 import { parseAddress } from "../../net/address.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { isDoor } from "../../records/doors.ts";
@@ -94,13 +93,10 @@ function whyNone(context: Context, network: NetworkRecord): Phrase | null {
     return say`no front door has joined network ${name} yet: ${remedy`give one of its containers a domain, start it, and repeat this command`}`;
   if (!canReserveOn(context, network))
     return say`the front door has no fixed addresses on network ${name}, because a DHCP server or an IPAM plugin assigns them: ${remedy`serve the domain from a bridge or overlay network without these`}`;
-  const others = network.cluster ? (context.cluster?.otherNodes() ?? []) : [];
-  const earlier = others.filter(({ id }) => !context.cluster!.node(id)?.features?.includes(DOOR_ADDRESSES)).map((node) => node.name);
-  if (earlier.length === 0) return null;
-  return say`the front door has no fixed addresses on network ${name}, because the version of Weft on ${someOf(earlier.sort())} may give them to containers: ${remedy`install this host's version there`}`;
+  return null;
 }
 
-/** A host with an earlier version, or one that was cut off, may have given one away. */
+/** A host that was cut off may have given one away. */
 function takenAddresses(context: Context, network: NetworkRecord, users: readonly AddressUser[]): Phrase[] {
   const reserved = network.ipam.flatMap(({ subnet }) => doorAddressesIn(context, network, subnet));
   const taken = users.flatMap(({ door, addresses }) => (door === null ? addresses.filter((one) => reserved.includes(one)) : []));

@@ -5,7 +5,7 @@ import type { Said } from "../../base/phrase.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, label, option, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { domainText, hasRequestOptions, upgradedPlaces, upgradedTargets } from "../../net/domain.ts";
+import { domainText, upgradedPlaces, upgradedTargets } from "../../net/domain.ts";
 import { AUDIT_LABEL, asEnforced } from "../../policy/audit.ts";
 import { listLabels } from "../../policy/list-labels.ts";
 import { coversPort } from "../../policy/listed.ts";
@@ -36,7 +36,6 @@ import { BANDWIDTH_LABEL, SETTING_LABELS } from "../../records/settings.ts";
 import { labelWarning, type ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
 import { LIMIT_OPTIONS } from "./engine-options.ts";
-import { whyIgnored } from "./ignored-options.ts";
 import { optionFlags, optionsWithoutSleep, unmetOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "features" | "warnings" | "cluster">;
@@ -68,7 +67,7 @@ export const allLabelWarnings = (context: Records): Diagnostic[] => [
   ...[...context.state.networks.values()].flatMap(ofNetworkLists),
 ];
 
-/** Only a sandbox that an earlier version has created has such a label. */
+/** Only a sandbox from before version 0.8.0 has such a label. */
 const ofSandboxLists = (sandbox: SandboxRecord): Diagnostic[] =>
   (["egress", "ingress"] as const).flatMap((direction) => {
     const [{ name, labels }, key] = [sandbox, `weft.${direction}`];
@@ -79,7 +78,7 @@ const ofSandboxLists = (sandbox: SandboxRecord): Diagnostic[] =>
     return diagnostic("label-idle", name, { isUrgent: true })`the label ${key} doesn't limit sandbox ${name}: ${remedy`run ${update}`}`;
   });
 
-/** Only a network that an earlier version has created has such a label without the option. */
+/** Only a network from before version 0.8.0 has such a label without the option. */
 const ofNetworkLists = ({ name, labels, options }: NetworkRecord): Diagnostic[] =>
   LIMIT_OPTIONS.filter((key) => key in labels && !(key in options)).map((key) => {
     const warn = diagnostic("network-label-idle", name);
@@ -180,7 +179,7 @@ function ofOtherProxies({ state }: Records, { name, labels, service }: SandboxRe
   ];
 }
 
-function ofDomains({ state, cluster }: Records, sandbox: SandboxRecord): Diagnostic[] {
+function ofDomains({ state }: Records, sandbox: SandboxRecord): Diagnostic[] {
   const { name, labels } = sandbox;
   const service = state.services.get(sandbox.service?.id ?? "");
   const domains = service && labelledOrMistake(labels[DOMAIN_LABEL]);
@@ -199,14 +198,6 @@ function ofDomains({ state, cluster }: Records, sandbox: SandboxRecord): Diagnos
     const note = diagnostic("domain-http-ignored", name);
     found.push(
       note`http:// after redirect= in the label ${DOMAIN_LABEL} of container ${name} has no effect. Visitors go to ${someOf(targets)} by HTTPS, unless that is a domain with the option plain: ${remedy`remove http://`}`,
-    );
-  }
-  // A manager of an earlier version applies the domain without these options.
-  const ignored = service.cluster ? whyIgnored(cluster, domains.filter(hasRequestOptions)) : null;
-  if (ignored !== null) {
-    const warn = diagnostic("label-idle", name);
-    found.push(
-      warn`a part of the label ${DOMAIN_LABEL} of container ${name} has no effect, because ${ignored}: ${remedy`upgrade Weft there`}`,
     );
   }
   return found;

@@ -1,25 +1,12 @@
 // Predicts whether the cluster would accept a new network with `weft.ports.masquerade`, so that converting can leave the option out instead
-// of failing. The rules are those of cluster/manager/needs.ts and checks/network-claim.ts. An obstacle follows "because".
+// of failing. The rules are those of checks/network-claim.ts. An obstacle follows "because".
 import { orNull, unavailable } from "../../base/errors.ts";
-import { someOf } from "../../base/text.ts";
-import { MASQUERADE, MASQUERADE_CLAIMS } from "../../cluster/features.ts";
 import { PORTS_MASQUERADE } from "../../drivers/options.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { ComposeNames } from "../../records/projects.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { staysHere } from "./project-data/namesakes.ts";
-
-function olderHosts(names: readonly string[]): string | null {
-  if (names.length === 0) return null;
-  return names.length === 1 ? `host ${names[0]} runs an older Weft` : `hosts ${someOf(names.toSorted())} run an older Weft`;
-}
-
-/** Every host of a cluster stores its networks, even one that is down. */
-function lackingHosts({ cluster }: ViewContext): string | null {
-  const others = cluster?.self ? cluster.otherNodes() : [];
-  return olderHosts(others.flatMap(({ name, features }) => (features?.includes(MASQUERADE) ? [] : name)));
-}
 
 /** For a network that stays as it is. */
 export function masqueradeObstacleOf(_: ViewContext, { name, cluster, options }: NetworkRecord): string | null {
@@ -31,8 +18,8 @@ export function masqueradeObstacleOf(_: ViewContext, { name, cluster, options }:
 /** For a network with this driver that this host creates. */
 export function driverMasqueradeObstacle(context: ViewContext, name: string): string | null {
   const driver = context.drivers.get(name);
-  if (orNull(() => driver.readOptions({ [PORTS_MASQUERADE.key]: "true" })) === null) return `${name} networks can't have it`;
-  return driver.scope === "global" ? lackingHosts(context) : null;
+  const options = orNull(() => driver.readOptions({ [PORTS_MASQUERADE.key]: "true" }));
+  return options === null ? `${name} networks can't have it` : null;
 }
 
 /** For a network with `ipam: { driver: weft }`. */
@@ -42,12 +29,9 @@ export function claimMasqueradeObstacle(context: ViewContext, { project, compose
   const networks = cluster.networks();
   if (networks === null) throw unavailable("this host doesn't know the cluster's networks at the moment: see `weft cluster status`");
   const existing = networks.find((one) => one.name === composeName && isProjectNetwork(one));
-  if (existing !== undefined) {
-    const self = cluster.node(cluster.self.id)?.name;
-    const isClaimedElsewhere = cluster.networkClaims?.claimants(composeName).some((name) => name !== self) === true;
-    // Otherwise it goes with this host's claim.
-    if (isClaimedElsewhere || cluster.endpointsOf(existing.id).length > 0) return masqueradeObstacleOf(context, existing);
-  }
-  // Such a manager would refuse the same project on the next host, unless its file had the option too.
-  return lackingHosts(context) ?? olderHosts(cluster.projectRows?.lackingManagers(MASQUERADE_CLAIMS) ?? []);
+  if (existing === undefined) return null;
+  const self = cluster.node(cluster.self.id)?.name;
+  const isClaimedElsewhere = cluster.networkClaims?.claimants(composeName).some((name) => name !== self) === true;
+  // Otherwise it goes with this host's claim.
+  return isClaimedElsewhere || cluster.endpointsOf(existing.id).length > 0 ? masqueradeObstacleOf(context, existing) : null;
 }

@@ -6,7 +6,7 @@ import { isIpv6 } from "../../net/text.ts";
 import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import { missingHosts, roamingWarning, unreachedHosts, vtepAddress } from "../plan/other-hosts.ts";
-import { isOnEncrypted, isOwnOverlay, lacksEncryption, outdatedHosts } from "../plan/own-overlays.ts";
+import { isOnEncrypted, isOwnOverlay, lacksEncryption } from "../plan/own-overlays.ts";
 import { isEncrypted } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
 
@@ -31,10 +31,7 @@ function acrossInternet(context: Records, network: NetworkRecord): string[] {
 function howToEncrypt(context: Records, network: NetworkRecord): Phrase {
   if (!lacksEncryption(context, network))
     return remedy`To encrypt it, withdraw the published ports, and create it again with ${command(`weft network create -d overlay --ingress --opt encrypted ${network.name}`)}`;
-  const outdated = outdatedHosts(context);
-  return outdated.length === 0
-    ? remedy`A manager encrypts it automatically: if this warning persists, check that a manager is reachable, and read its log`
-    : remedy`Upgrade Weft on ${someOf(outdated)}, and it becomes encrypted automatically`;
+  return remedy`A manager encrypts it automatically: if this warning persists, check that a manager is reachable, and read its log`;
 }
 
 function internetWarning(context: Records, network: NetworkRecord): Diagnostic | null {

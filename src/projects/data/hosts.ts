@@ -1,7 +1,6 @@
 // What one host runs of a project on the cluster's networks, read from its claim in the same form for all versions of Weft.
 //
-// Version 0.5.0 only publishes a role for each service with a volume, and obeys the roles of other hosts. So later versions publish them
-// too. They also stand in for the row of owners while a manager is too old to keep it.
+// A claim has a role for each service with data. One that version 0.5.0 has stored has nothing else, until its host is upgraded.
 //
 //   sole, lent   it has the only copy; other hosts depend on it      second    its copy mustn't answer
 //   replica      its copy answers, and so does another               remote    it uses another host's copy
@@ -15,8 +14,6 @@ export interface Host {
   /** In the order of joining. */
   readonly number: number;
   readonly mayDeploy: boolean;
-  /** Set if its version doesn't know the ids of projects. */
-  readonly ignoresIds?: boolean;
 }
 
 export interface ServiceCopy extends ListedCopy {
@@ -28,7 +25,7 @@ export interface ServiceCopy extends ListedCopy {
 }
 
 export interface ProjectOnHost extends Host {
-  /** Whether the host's version doesn't know owners. */
+  /** Whether the claim is one of version 0.5.0, which doesn't know owners. */
   readonly isOutdated: boolean;
   readonly upAt: string;
   /** The services that have containers on the cluster's networks there, whether these run or not. */

@@ -24,8 +24,6 @@ export interface PlacementFacts extends Omit<OwnerFacts, "before" | "parts"> {
   readonly row: Owners | undefined;
   /** The owners that this and other servers remember. */
   readonly seen: readonly OwnerDecision[];
-  /** Whether all managers know ids. */
-  readonly mayHaveId: boolean;
   readonly host: Host;
   readonly others: readonly ProjectOnHost[];
   /** Null: this host has no container of the project on the cluster's networks. */
@@ -66,13 +64,12 @@ export function placementFrom(facts: PlacementFacts): Placement {
   const members = facts.others.filter(({ isKeptApart }) => !isKeptApart);
   const situation = { ...facts, members, owners: withNewest(row?.services ?? [], facts.seen), recorded: row?.domains ?? {} };
   const servers = members.filter(({ mayDeploy, isSeparate }) => mayDeploy && !isSeparate);
-  const id = row?.id ?? (facts.mayHaveId ? servers.find((one) => one.id !== undefined)?.id : undefined);
+  const id = row?.id ?? servers.find((one) => one.id !== undefined)?.id;
   if (id !== undefined) return withId(situation, id);
-  if (sharing.id === undefined || sharing.choice === "separate" || !facts.mayHaveId) return withoutId(situation);
+  if (sharing.id === undefined || sharing.choice === "separate") return withoutId(situation);
 
   const isFirst = servers.length + situation.owners.length === 0;
-  // A host that ignores ids may have the same one in its files.
-  if (!isFirst && !hasJoined(situation, sharing.id) && !servers.some(({ ignoresIds }) => ignoresIds)) {
+  if (!isFirst && !hasJoined(situation, sharing.id)) {
     const { owners } = withoutId({ ...situation, containers: null });
     return { owners, others: facts.others, membership: { kind: "other" }, here: apart(situation, owners, { kind: "other" }) };
   }

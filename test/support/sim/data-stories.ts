@@ -152,6 +152,17 @@ export class DataStory {
     machine.compose.attach(machine.on, version.release);
   }
 
+  /** Stops all daemons, lets `edit` change their state directories, and starts them again. Docker doesn't answer them yet. */
+  async restartAll(edit: (directory: MemoryStore, host: string) => Promise<void>): Promise<void> {
+    const directories = new Map(this.alive.map((name) => [name, new MemoryStore(this.at(name).on.host.store)]));
+    for (const name of directories.keys()) this.at(name).on.host.crash();
+    for (const [name, directory] of directories) {
+      await edit(directory, name);
+      await this.cluster.finish(this.#restart(name, TODAY, undefined, directory));
+    }
+    await this.cluster.world.time.pass(SETTLED_MS);
+  }
+
   /** Docker starts the containers that ran, and only answers after that. */
   async #reboot(name: string, directory?: MemoryStore): Promise<void> {
     const { compose, version } = this.at(name);

@@ -1,5 +1,5 @@
-// Gives this host another address on overlays where its own belongs to another endpoint by now. That happens if the host ran a version
-// without host addresses in between, because the managers then freed its address. Its sandboxes there leave through the new one.
+// Gives this host another address on overlays where its own belongs to another endpoint by now. That happens if its state directory
+// was restored, and the managers have freed that address since. Its sandboxes there leave through the new one.
 import type { HostEndpoint, Id, NetworkRecord } from "../../../records/records.ts";
 import { addRoutes } from "../../apply/sandboxes.ts";
 import { viewEndpoints } from "../../plan/endpoints.ts";

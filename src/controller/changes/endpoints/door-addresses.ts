@@ -1,6 +1,6 @@
 // Gives front doors their reserved addresses (state/door-addresses.ts), and reserves more when they need them.
 //
-// The first door on a network gets any address, which is then reserved. So is the address of a door that an earlier version has started.
+// The first door on a network gets any address, which is then reserved.
 import { isDeepStrictEqual } from "node:util";
 import { hasCode, WeftError } from "../../../base/errors.ts";
 import type { AddressLease, AddressRequest } from "../../../ipam/ipam.ts";
@@ -85,7 +85,7 @@ export async function keepDoorAddresses(context: Context): Promise<ReportedAddre
   return reported;
 }
 
-/** Stores what they report. This host may have kept one of these for its containers before it knew, as with an earlier version. */
+/** Stores what they report. This host may have kept one of these for its containers before it knew. */
 async function followOtherHosts(context: Context, network: NetworkRecord): Promise<void> {
   const reported = network.ipam.flatMap(({ subnet }) => sharedDoorAddresses(context, subnet));
   if (reported.length === 0) return;

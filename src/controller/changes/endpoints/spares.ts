@@ -2,9 +2,6 @@
 //
 // Spares and the addresses of removed containers only take this host's share of a subnet's free addresses. Otherwise a job that runs under
 // a new name every minute would use up a /24 within hours.
-//
-// Managers of earlier versions don't remove a network while any host has an address on it. With such a manager, everything is released as
-// soon as the host has no container on the network, unless it is drained, and couldn't claim the addresses again.
 
 import { WeftError } from "../../../base/errors.ts";
 import { SerialQueue } from "../../../base/serial-queue.ts";
@@ -22,7 +19,7 @@ import {
   releaseReservations,
   reservationsOn,
 } from "../../state/reservations.ts";
-import { announce, hasEarlierManager } from "../networks/kept-claims.ts";
+import { announce } from "../networks/kept-claims.ts";
 import { requestBesideDoors } from "./beside-doors.ts";
 import { claimUnchosen, hostReservations, refusalsOf, storeClaimed } from "./kept.ts";
 
@@ -107,8 +104,6 @@ async function review(context: Context, id: Id): Promise<void> {
   await releaseReservations(context, id, (idle) => {
     const kept = reservationsOn(context, id).filter(({ use }) => use === "kept");
     const isRemoved = (one: Reservation): boolean => idle.includes(one) && isRemovedForSure(context, one);
-    const isActive = cluster.node(cluster.self?.id ?? "")?.availability === "active";
-    if (hasEarlierManager(cluster) && isActive && kept.every(isRemoved)) return idle;
     const present = kept.filter(({ goneMs }) => goneMs === undefined);
     // Each may need a spare too.
     const room = Math.min(GONE_MAX, Math.floor((share - Math.max(...FAMILIES.map((family) => sparesNeeded(present, family)))) / 3));

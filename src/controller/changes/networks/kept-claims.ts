@@ -1,10 +1,9 @@
 // Keeps the addresses of stopped containers (state/reservations.ts) from preventing the removal of a cluster's network.
-import { KEPT_ADDRESSES } from "../../../cluster/features.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { bareAddress } from "../../../net/text.ts";
 import type { Id } from "../../../records/records.ts";
 import type { Context } from "../../state/context.ts";
-import { releaseReservations, reservationsOn } from "../../state/reservations.ts";
+import { reservationsOn } from "../../state/reservations.ts";
 
 /** Tells the managers which addresses this host only keeps. */
 export const announce = async (context: Context, cluster: ClusterView, networkId: Id): Promise<void> =>
@@ -12,11 +11,5 @@ export const announce = async (context: Context, cluster: ClusterView, networkId
 
 /** Call this before this host asks a manager to remove the network, so that its own reservations don't prevent that. */
 export async function letNetworkGo(context: Context, cluster: ClusterView, id: Id): Promise<void> {
-  if (reservationsOn(context, id).length === 0) return;
-  if (hasEarlierManager(cluster) && cluster.endpointsOf(id).length === 0) await releaseReservations(context, id, (idle) => idle);
-  else await announce(context, cluster, id);
+  if (reservationsOn(context, id).length > 0) await announce(context, cluster, id);
 }
-
-/** Reports whether a manager takes kept addresses for endpoints. */
-export const hasEarlierManager = (cluster: ClusterView): boolean =>
-  cluster.otherNodes().some(({ role, features }) => role === "manager" && !features?.includes(KEPT_ADDRESSES));

@@ -4,10 +4,8 @@ import { isDeepStrictEqual } from "node:util";
 import { forbidden, notFound, unavailable } from "../../../base/errors.ts";
 import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
-import { OWNERS } from "../../../cluster/features.ts";
 import { findNode } from "../../../cluster/find-node.ts";
-import type { ProjectRows } from "../../../cluster/view.ts";
-import { asksForCopies, defers, type Host, holdsName, type ProjectOnHost } from "../../../projects/data/hosts.ts";
+import { asksForCopies, type Host, holdsName, type ProjectOnHost } from "../../../projects/data/hosts.ts";
 import { dependentsOf, movedTo, sharersOf, withFirstDecisions } from "../../../projects/data/moves.ts";
 import type { Placement } from "../../../projects/data/placement.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
@@ -15,6 +13,7 @@ import { COPIES_LABEL } from "../../../projects/labels.ts";
 import { computePlacement, hostFor, mayStoreOwners, placedProjects } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
+import { projectRows } from "../../state/projects.ts";
 import { listProjects } from "../../views/projects.ts";
 import { refusalOf } from "./services.ts";
 
@@ -63,7 +62,7 @@ export function moveData(context: Context, reference: string, host: string, forc
     const chosen = [...new Set([...named, ...named.flatMap((entry) => dependentsOf(owners, entry))])];
     const target = findTarget(context, project, host);
     const moving = chosen.filter(({ owner, isReplicated }) => owner !== target.node || isReplicated);
-    for (const entry of moving) checkMove(project, entry, target, parts, force);
+    for (const entry of moving) checkMove(project, entry, parts, force);
     const hasCopy = ({ name }: Ownership): boolean => parts.some(({ node, copies }) => node === target.node && copies.has(name));
     const next = owners.map((entry) => (moving.includes(entry) ? movedTo(entry, target.node, hasCopy(entry), now) : entry));
     await storeOwners(context, project, { ...placement, owners: next });
@@ -79,13 +78,12 @@ export function moveData(context: Context, reference: string, host: string, forc
   });
 }
 
-function checkManager({ cluster }: Context): void {
-  const rows: ProjectRows | undefined = cluster?.self ? cluster.projectRows : undefined;
-  if (rows === undefined) throw forbidden("this host isn't in a cluster, so all its data stays here: see `weft cluster status`");
+function checkManager(context: Context): void {
+  const { cluster } = context;
+  if (projectRows(context) === undefined)
+    throw forbidden("this host isn't in a cluster, so all its data stays here: see `weft cluster status`");
   const whyNoManager = cluster!.whyNoManager();
   if (whyNoManager !== null) throw forbidden(`the owner can't be changed here: ${whyNoManager}`);
-  const outdated = rows.lackingManagers(OWNERS);
-  if (outdated.length > 0) throw forbidden(`owners need a newer version of Weft on all managers: upgrade ${someOf(outdated)}`);
   if (!cluster!.isConnected) throw unavailable("no manager of the cluster answers: see `weft cluster status`");
 }
 
@@ -110,11 +108,8 @@ function findTarget(context: Context, project: string, reference: string): Host 
   throw forbidden(`host ${node.name} may not deploy, so it can't own data: run \`weft node update --deploy on ${node.name}\` first`);
 }
 
-function checkMove(project: string, entry: Ownership, target: Host, parts: readonly ProjectOnHost[], force: boolean): void {
+function checkMove(project: string, entry: Ownership, parts: readonly ProjectOnHost[], force: boolean): void {
   const { name } = entry;
-  const successor = parts.find(({ node }) => node === target.node);
-  if (successor?.isOutdated && defers(successor.copies.get(name)?.role))
-    throw forbidden(`host ${target.name} has an earlier version of Weft, which would keep ${project}/${name} a spare: upgrade it first`);
   const owner = parts.find(({ node }) => node === entry.owner);
   if (force || !owner?.copies.get(name)?.isRunning || asksForCopies(entry, entry.isReplicated)) return;
   throw forbidden(

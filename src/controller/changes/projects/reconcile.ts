@@ -181,9 +181,6 @@ function whyWaiting(context: Context, { live, domainAdd }: WantedService, ask: A
   const { cluster } = context;
   const refusal = cluster?.projectRows?.projects().get(ask.project)?.refusals?.[giverOf(ask)];
   if (refusal !== undefined || (live !== null && domainAdd.length === 0)) return refusal ?? null;
-  const lacking = cluster?.projectRows?.lackingManagers() ?? [];
-  if (lacking.length > 0)
-    return `labels on the cluster's networks only work on managers, until you upgrade Weft on ${lacking.join(" and ")}`;
   return cluster?.isConnected ? null : "no manager of the cluster can be reached";
 }
 

@@ -1,5 +1,5 @@
-// Stores the names that other hosts' sandboxes lose, if an allowlist on this host has them. The cluster's rows may lack them: a manager of
-// an earlier version writes none, and managers forget the oldest without knowing which ones a list needs.
+// Stores the names that other hosts' sandboxes lose, if an allowlist on this host has them. The cluster's rows may lack them, because
+// managers forget the oldest without knowing which ones a list needs.
 import type { ReplicaChanges } from "../../../cluster/replica.ts";
 import { type EndpointRow, holderOf } from "../../../cluster/rows.ts";
 import { lostNameKeys, type NameHolder, nameIn } from "../../../records/former-names.ts";

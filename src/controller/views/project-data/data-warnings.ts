@@ -2,12 +2,10 @@
 
 import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
-import { OWNERS } from "../../../cluster/features.ts";
-import type { NodeRow } from "../../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, label, type Phrase, remedy, say } from "../../../diagnostics/diagnostic.ts";
 import type { ListedContainer } from "../../../projects/claim.ts";
 import { answersForOthers } from "../../../projects/data/answering.ts";
-import { holdsName, overlap, type ProjectOnHost } from "../../../projects/data/hosts.ts";
+import { overlap, type ProjectOnHost } from "../../../projects/data/hosts.ts";
 import type { OwnPlacement, Placement } from "../../../projects/data/placement.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
@@ -135,16 +133,9 @@ function ofCopies(context: Records, { project, others, here }: Placed, entry: Ow
   if (!["owner", "copy"].includes(here.roles.get(name) ?? "") || copy === undefined) return undefined;
   const service = `${project}/${name}`;
   const answering = others.filter((part) => part.mayDeploy && part.copies.has(name) && answersForOthers(entry, name, part.node, part));
-  const unruly = others.filter(
-    (part) => part.isOutdated && part.mayDeploy && !answering.includes(part) && isInUse(part, name) && overlap(part.domains, entry.domains),
-  );
-  if (unruly.length > 0) {
-    const warn = diagnostic("data-split", service);
-    return warn`${service} also runs on ${namesOf(unruly)}, whose version of Weft uses that copy's data, although ${hostName(context, entry.owner)} owns it: ${remedy`run ${command(`docker compose rm -sf ${shellWord(name)}`)} there, and upgrade Weft`}`;
-  }
   if (!copy.hasData || copy.copies === "true" || copy.copies === undefined) return undefined;
   const path = listedOf(context, project, name)?.dataPath ?? "a volume";
-  const choices = say`To use all copies, each with its own data, give it ${MANY}. If it only reads ${path}, mount that with \`:ro\`${upgradeFirst(context, project)}`;
+  const choices = say`To use all copies, each with its own data, give it ${MANY}. If it only reads ${path}, mount that with \`:ro\``;
   const owner = hostName(context, entry.owner);
   if (copy.copies === "implied" && hasDomain(context, project, name)) {
     if (answering.length > 0) {
@@ -161,17 +152,6 @@ function ofCopies(context: Records, { project, others, here }: Placed, entry: Ow
   const warn = diagnostic("copies-differ", service);
   return warn`${service} runs here and on ${namesOf(answering)}, each with its own ${path}, and this host's containers use the one here: ${remedy`back up all copies. To keep only this host's in use, ${moveStep(project, name, here.part.name)}. ${choices}`}`;
 }
-
-/** Version 0.5.0 closes a site whose container has a `weft.` label that it doesn't know. */
-function upgradeFirst(context: Records, project: string): string {
-  const isOutdated = (node: NodeRow): boolean => hostFor(context, project, node).mayDeploy && !node.features?.includes(OWNERS);
-  const names = context.cluster!.otherNodes().flatMap((node) => (isOutdated(node) ? node.name : []));
-  return names.length === 0 ? "" : `. Upgrade Weft on ${someOf(names.sort())} before a container with that label starts there`;
-}
-
-/** On an outdated host, a service whose labels ask for load balancing has no role. */
-const isInUse = ({ copies }: ProjectOnHost, name: string): boolean =>
-  copies.has(name) && (holdsName(copies.get(name)!.role) || !copies.get(name)!.role);
 
 const hasDomain = (context: Records, project: string, name: string): boolean =>
   projectsOf(context)

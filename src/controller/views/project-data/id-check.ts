@@ -3,7 +3,6 @@
 import { command, render, say } from "../../../base/phrase.ts";
 import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
-import { sorted } from "../../../projects/data/hosts.ts";
 import { hasJoined } from "../../../projects/data/membership.ts";
 import { obstacleToId } from "../../../projects/data/without-id/getting-an-id.ts";
 import { hostFor, type PlacementContext, placementOf } from "../../plan/placements.ts";
@@ -29,14 +28,6 @@ export function checkId(context: PlacementContext, project: string): IdCheck {
   const isJoined = hasJoined({ host: hostFor(context, project, self), owners, sharing }, id ?? "");
   if (id !== undefined && isJoined) return { id };
 
-  const older = cluster.otherNodes().filter((node) => {
-    const { mayDeploy, ignoresIds } = hostFor(context, project, node);
-    return mayDeploy && ignoresIds;
-  });
-  if (id === undefined && older.length > 0) {
-    const hosts = someOf(sorted(older.map(({ name }) => name)));
-    return { whyNone: render(say`Weft on ${hosts} is too old for ids: upgrade it, and run ${CONVERT} again`) };
-  }
   const namesakes = someOf(namesakeHosts(context, project));
   if (!isJoined && (id !== undefined || namesakes !== "" || owners.length > 0)) {
     const what = `the cluster already has a project ${project}${namesakes && ` on ${namesakes}`}`;

@@ -1,11 +1,9 @@
 // Reports the copies that a project's id keeps apart, the ids that have no effect yet, and the members that lack the id.
 
-import { someOf } from "../../../base/text.ts";
-import { PROJECT_IDS } from "../../../cluster/features.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../../diagnostics/diagnostic.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
 import { ID_LABEL } from "../../../records/project-ids.ts";
-import { managersKnowIds, type PlacementContext, placementOf } from "../../plan/placements.ts";
+import { type PlacementContext, placementOf } from "../../plan/placements.ts";
 import { sharingOf } from "../../state/projects.ts";
 import { type Placed, placedHere } from "./data-warnings.ts";
 import { CONVERT, whyNoId, whyOther, whyWaiting } from "./membership-texts.ts";
@@ -39,19 +37,10 @@ function ofCopyApart(context: PlacementContext, project: string): Diagnostic | u
 }
 
 function ofIdleId(context: PlacementContext, placed: Placed): Diagnostic | undefined {
-  const { project, id, idObstacle, others, here } = placed;
-  if ((id ?? here.sharing.id) === undefined || here.part.isKeptApart || here.part.isSeparate || !here.part.mayDeploy) return undefined;
+  const { project, idObstacle } = placed;
+  if (idObstacle === undefined) return undefined;
   const warn = diagnostic("project-id-idle", project);
-  if (idObstacle !== undefined)
-    return warn`the id of project ${project} has no effect yet, because ${whyNoId(context, project, placed, idObstacle)}`;
-  if (!managersKnowIds(context)) {
-    const managers = someOf(context.cluster!.projectRows?.lackingManagers(PROJECT_IDS) ?? []);
-    return warn`the manager ${managers} runs an older Weft, which ignores the id of project ${project}, so its data can get another owner without \`weft project move\`: ${remedy`upgrade Weft there`}`;
-  }
-  const split = others.filter(({ ignoresIds, mayDeploy, own }) => ignoresIds && mayDeploy && own.length > 0);
-  if (id === undefined || split.length === 0) return undefined;
-  const hosts = someOf(sorted(split.map(({ name }) => name)));
-  return warn`project ${project} uses its own data on ${hosts}, whose older Weft ignores its id: ${remedy`run \`weft status\` there, and choose what it offers. Then upgrade Weft there`}`;
+  return warn`the id of project ${project} has no effect yet, because ${whyNoId(context, project, placed, idObstacle)}`;
 }
 
 function ofMissingId(context: PlacementContext, { project, id, membership }: Placed): Diagnostic | undefined {

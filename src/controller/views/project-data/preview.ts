@@ -11,7 +11,7 @@ import type { DataFound, PlannedService } from "../../../projects/data/mounts.ts
 import type { OwnContainers } from "../../../projects/data/own-claim.ts";
 import { type Placement, type PlacementFacts, placementFrom } from "../../../projects/data/placement.ts";
 import { copiesAskedBy } from "../../../projects/labels.ts";
-import { isOfCluster, managersKnowIds, placementFacts, placementOf } from "../../plan/placements.ts";
+import { isOfCluster, placementFacts, placementOf } from "../../plan/placements.ts";
 import type { ViewContext } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { CONVERT, separate, share, whyNoId, whyOther, whyWaiting } from "./membership-texts.ts";
@@ -192,7 +192,7 @@ function ofMember(context: Records, project: string, { sharing }: PlacementFacts
     if (placement.idObstacle !== undefined)
       return say`Its id has no effect yet, because ${whyNoId(context, project, placement, placement.idObstacle)}`;
     if (sharing.id === undefined) return say`It has no id, so Weft guesses which copies belong together. ${CONVERT} gives it one`;
-    return say`Its id has no effect yet, because ${managersKnowIds(context) ? "no server has started it with that id" : "a manager runs an older Weft"}`;
+    return say`Its id has no effect yet, because no server has started it with that id`;
   };
   const hasOwnData = [...placement.here!.roles.values()].includes("own");
   const toShare = hasOwnData ? say` To use the data on ${hosts} instead of this host's, run ${share(project)}.` : "";

@@ -2,7 +2,6 @@
 // test/nightly/docker-without-manager.test.ts a real Docker.
 
 import { describe, expect, it } from "vitest";
-import { FEATURES, KEPT_ADDRESSES } from "../../../../src/cluster/features.ts";
 import { refusalIn } from "../../../../src/diagnostics/sentences.ts";
 import { expectRemedy, sentences } from "../../../support/diagnostics.ts";
 import { DAY_MS, type EngineHost, type EngineKind, KeptCluster } from "../../../support/sim/kept-hosts.ts";
@@ -214,17 +213,4 @@ it("gives up addresses that went to others after the snapshot from which the hos
   await site.cluster.compare();
   expect((await host.store.list("ipam/reserved/")).map(({ key }) => key.split("/").at(-1))).not.toContain(own);
   expect(await site.run(worker, "web")).not.toContain(own);
-});
-
-it("releases everything with the last container if a manager's version would keep the network for it", async () => {
-  const [site, worker] = await begin("docker 29");
-  site.manager.host.crash();
-  site.manager.host.features = FEATURES.filter(({ name }) => name !== KEPT_ADDRESSES);
-  await site.startManager();
-  const [own] = await site.run(worker, "web");
-  await site.finish(worker.stop("web"));
-  await site.finish(worker.review());
-  expect(await site.claimed()).toContain(own);
-  await remove(site, worker, "web");
-  expect(await site.claimed()).toEqual([]);
 });

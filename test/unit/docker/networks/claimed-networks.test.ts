@@ -1,12 +1,10 @@
 // Compose files with `ipam: { driver: weft }` on the hosts of a simulated cluster. `Docker` sends the requests that dockerd does.
 import pino from "pino";
 import { beforeEach, describe, expect, it } from "vitest";
-import { FEATURES, MASQUERADE, MASQUERADE_CLAIMS, PROJECT_NETWORKS } from "../../../../src/cluster/features.ts";
 import { CLAIMS_MAX } from "../../../../src/cluster/manager/network-claims.ts";
 import { DockerIpam, GATEWAY } from "../../../../src/docker/addresses/ipam.ts";
 import { ClaimedNetworks } from "../../../../src/docker/networks/claimed-networks.ts";
 import { masqueradeObstacle } from "../../../../src/docker/networks/masquerade.ts";
-import { noteKind } from "../../../../src/docker/networks/network-kinds.ts";
 import { DockerNetworks } from "../../../../src/docker/networks/networks.ts";
 import { DockerRecords } from "../../../../src/docker/records.ts";
 import { LAPTOP_LABEL } from "../../../../src/records/laptops.ts";
@@ -139,9 +137,8 @@ beforeEach(async () => {
 });
 
 const claimants = (name = "shop_default"): readonly string[] => a.on.host.cluster!.networkClaims.claimants(name);
-const hostAlone = async (features = FEATURES): Promise<Docker> => {
+const hostAlone = async (): Promise<Docker> => {
   const host = new SimHost(cluster.world, 9);
-  host.features = features;
   const counting = countingBytes();
   const randomBytes = (count: number): Uint8Array => counting(count).map((byte) => byte ^ 0x55);
   return await new Docker(await cluster.finish(startControlled(host, randomBytes, undefined, true))).serve();
@@ -316,25 +313,11 @@ describe("in a cluster", () => {
     await b.down();
     expect([a.network(), claimants(wiki.name)]).toEqual([undefined, ["host1", "host3"]]);
   });
-
-  it("waits for all managers, but not for workers", async () => {
-    const old = await hostAlone(FEATURES.filter(({ name }) => name !== PROJECT_NETWORKS));
-    await join(old, "worker");
-    await b.up();
-    await cluster.finish(a.on.host.cluster!.updateNode(old.on.host.cluster!.self!.id, { role: "manager" }));
-    await cluster.settle();
-    await expect(c.create()).rejects.toThrow(/on all managers: upgrade host9$/);
-    expect(await b.run()).toHaveLength(1);
-  });
 });
 
 describe("weft.ports.masquerade", () => {
   const OPTION = "weft.ports.masquerade";
   const CONVERTED = { options: { [OPTION]: "true" } };
-
-  async function joinWithout(feature: string, role: "manager" | "worker"): Promise<void> {
-    await join(await hostAlone(FEATURES.filter(({ name }) => name !== feature)), role);
-  }
 
   it("stays for a file that doesn't mention it, and is refused for one that turns it off", async () => {
     expect(await a.obstacle(true)).toBeNull();
@@ -353,28 +336,6 @@ describe("weft.ports.masquerade", () => {
     expect(await b.obstacle(true)).toBeNull();
     await b.down();
     await b.up(CONVERTED);
-  });
-
-  it("is ruled out by an older host, for the cluster's networks only", async () => {
-    await joinWithout(MASQUERADE, "worker");
-    const older = "host host9 runs an older Weft";
-    expect(await b.obstacle(true)).toBe(older);
-    await expect(b.up(CONVERTED)).rejects.toThrow("which the version of Weft on host9 doesn't support");
-    expect(await a.obstacle(false), "a manager's network is an overlay").toBe(older);
-    expect(await b.obstacle(false), "a worker's is a bridge").toBeNull();
-    expect(await a.obstacle(false, { "weft.egress": "none" })).toBeNull();
-    expect(await a.obstacle(false, { "com.docker.network.bridge.name": "br-shop" })).toBeNull();
-    await cluster.finish(noteKind(a.records, { project: "shop", composeName: "shop_default" }, "bridge"));
-    expect(await a.obstacle(false), "it was a bridge before").toBeNull();
-  });
-
-  it.each([
-    ["manager", "host host9 runs an older Weft"],
-    ["worker", null],
-  ] as const)("with a %s that would refuse files without it, the obstacle is %j", async (role, obstacle) => {
-    await joinWithout(MASQUERADE_CLAIMS, role);
-    expect(await b.obstacle(true)).toBe(obstacle);
-    expect(await a.obstacle(false)).toBeNull();
   });
 
   it("has no obstacle without a cluster, unless other options choose a network that lacks it", async () => {

@@ -37,7 +37,6 @@ function factsOf({ starts, remembers, hasNoId, facts }: Row): PlacementFacts {
   return {
     row: ROW,
     seen: [],
-    mayHaveId: true,
     host: { node: "b", name: "b", number: 2, mayDeploy: true },
     others: [],
     containers: { running, listed, isOfCluster: () => true, before: undefined, sharing },

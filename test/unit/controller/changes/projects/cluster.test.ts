@@ -1,8 +1,7 @@
 // Projects on the cluster's networks: labels on workers, replicas, and copies that aren't replicas.
 
-import { beforeEach, describe, expect, it, vi } from "vitest";
-import { REQUEST_OPTIONS } from "../../../../../src/cluster/features.ts";
-import { domainSpec, parseDomains } from "../../../../../src/net/domain.ts";
+import { beforeEach, describe, expect, it } from "vitest";
+import { domainSpec } from "../../../../../src/net/domain.ts";
 import { restrictedPlaces } from "../../../../../src/projects/access.ts";
 import { sentences } from "../../../../support/diagnostics.ts";
 import { ControlledCluster, type ControlledHost } from "../../../../support/sim/cluster-controllers.ts";
@@ -240,17 +239,4 @@ it.each([
   b!.controller.projects.noteAwaited(new Map());
   await pass(0);
   expect(closed()).toEqual([]);
-});
-
-it("says which hosts don't know the option plain, to a label and to a command", async () => {
-  await up(manager, site(`${SHOP},plain`));
-  const view = manager!.host.cluster!;
-  const earlier = view.otherNodes().map((node) => ({ ...node, features: node.features!.filter((name) => name !== REQUEST_OPTIONS) }));
-  const spy = vi.spyOn(view, "otherNodes").mockReturnValue(earlier.slice(0, 1));
-  const reason = `the version of Weft on ${view.node(earlier[0]!.id)!.name} would ignore the options of ${SHOP}`;
-  expect(warnings(manager)).toContain(reason);
-  const adding = manager!.controller.services.update("shop-web", { domainAdd: parseDomains(`${SHOP}/tv,plain`) });
-  await expect(done(adding)).rejects.toThrow(reason);
-  spy.mockRestore();
-  expect(warnings(manager)).not.toContain(reason);
 });

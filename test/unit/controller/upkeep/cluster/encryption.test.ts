@@ -1,8 +1,6 @@
 // Weft's own overlays become encrypted when the cluster needs that, and other plain networks get warnings.
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { ENCRYPTS_LATER, FEATURES } from "../../../../../src/cluster/features.ts";
 import type { NodeRow } from "../../../../../src/cluster/rows.ts";
-import { isOwnOverlay } from "../../../../../src/controller/plan/own-overlays.ts";
 import { parsePortSpec } from "../../../../../src/net/port-spec.ts";
 import { DOOR_LABELS } from "../../../../../src/records/doors.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
@@ -36,13 +34,11 @@ const [PLAIN, ENCRYPTED] = [
   [true, 1408],
 ];
 
-async function restart({ host }: ControlledHost, features = FEATURES): Promise<ControlledHost> {
-  host.features = features;
+async function restart({ host }: ControlledHost): Promise<ControlledHost> {
   const started = await cluster.finish(startControlled(host, countingBytes()));
   await cluster.compare();
   return started;
 }
-const RELEASED = FEATURES.filter(({ name }) => name !== ENCRYPTS_LATER);
 
 /** Lets a see b at this address. Nothing is sent to it. */
 function moveB(address: string): void {
@@ -71,8 +67,7 @@ describe("the network ingress", () => {
     ["a host is behind a NAT", () => cluster.joinRoaming()],
     ["a host has a routable address", () => moveB(ROUTABLE)],
     ["two hosts have no address family in common", () => moveB("fd00::2")],
-  ])("is created encrypted if %s, even with a released host", async (_, arrange) => {
-    await restart(b, RELEASED);
+  ])("is created encrypted if %s", async (_, arrange) => {
     await arrange();
     await publish("web", "front", "8000:80");
     expect(ingress(a).encrypted).toBe(true);
@@ -95,23 +90,6 @@ describe("the network ingress", () => {
     expect(inEngine(await restart(b))).toEqual(ENCRYPTED);
   });
 
-  it("waits for the upgrade of a released host, and names it", async () => {
-    b = await restart(b, RELEASED);
-    await publish("web", "front", "8000:80");
-    const c = await cluster.joinRoaming();
-    await cluster.compare();
-    const text = expect.stringMatching(`can't reach members on ${c.host.name} .*Upgrade Weft on ${b.host.name}, and`);
-    expect([inEngine(a), warningsOf("ingress")]).toEqual([PLAIN, [text]]);
-    const { warnings, ingressWarnings } = await a.controller.services.inspect("web");
-    expect([sentences(warnings), sentences(ingressWarnings)]).toEqual([[text], [text]]);
-    // The serving manager checks this too, because the host that asks may not know of a downgrade yet.
-    const before = ingress(a).network;
-    const after = { ...before, driverState: { ...before.driverState, encrypted: true } };
-    await expect(cluster.finish(a.host.cluster!.changeNetwork({ before, after }))).rejects.toThrow(`upgrade Weft on ${b.host.name}`);
-    b = await restart(b);
-    expect([...[a, b, c].map(inEngine), warningsOf("ingress")]).toEqual([ENCRYPTED, ENCRYPTED, ENCRYPTED, []]);
-  });
-
   it("stays plain if a user has created it, and names the hosts that it doesn't reach", async () => {
     await create("ingress", { ingress: true, enableIpv6: true });
     await publish("web", "front", "8000:80");
@@ -120,13 +98,6 @@ describe("the network ingress", () => {
     expect(inEngine(a)).toEqual(PLAIN);
     expect(warningsOf("ingress")).toEqual([expect.stringMatching(`members on ${c.host.name} .*--ingress --opt encrypted ingress`)]);
     expect(sentences(ingress(c).warnings)).toEqual([expect.stringContaining(`members on ${a.host.name}, ${b.host.name} from this host`)]);
-  });
-
-  it("counts as Weft's if an earlier version has created it with Weft's settings", async () => {
-    await publish("web", "front", "8000:80");
-    const { isAutomatic: _, ...earlier } = ingress(a).network;
-    const others = [{ name: "entrance" }, { enableIpv6: false }, { options: { encrypted: "false" } }, { labels: { team: "ops" } }];
-    expect([{}, ...others].map((one) => isOwnOverlay({ ...earlier, ...one }))).toEqual([true, false, false, false, false]);
   });
 });
 
