@@ -8,11 +8,10 @@ import type { WeftDatapath } from "../../src/datapath/datapath.ts";
 import { senderIdOf } from "../../src/datapath/handshakes/envelope.ts";
 import { KeyMaterial } from "../../src/datapath/key-material.ts";
 import type { ManualAssociation, PeerSecret, SeedSecret } from "../../src/keys/key-service.ts";
-import { decodeSpi, deriveKey, INDEX_MODULUS, isSealedBy } from "../../src/keys/seeded/derived-keys.ts";
 import { Keys } from "../../src/keys/service.ts";
-import { DEFAULT_ALGORITHM } from "../../src/keys/stored.ts";
 import { eventually } from "../support/daemon.ts";
 import { EspPair, INNER, OUTER, SPI } from "../support/encryption/esp-pair.ts";
+import { isSealedBy } from "../support/encryption/sealed.ts";
 import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { Host, Lab } from "../support/hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
@@ -22,8 +21,6 @@ const OWN6 = OUTER.ipv6[0];
 const SEED = randomBytes(32);
 const HAND_KEYS = [randomBytes(36), randomBytes(36)] as const;
 const ABSENT = "10.9.0.99";
-/** More than the ring reaches in this test. */
-const INDEXES = 200;
 
 const byHand = (from: number): ManualAssociation => ({
   ...{ spi: SPI[from]!, algorithm: "aes-256-gcm", key: new KeyMaterial(new Uint8Array(HAND_KEYS[from]!)) },
@@ -50,48 +47,23 @@ function recording(datapath: WeftDatapath): WeftDatapath {
   });
 }
 
-const seeded = (): SeedSecret => ({
+const withSeed = (): SeedSecret => ({
   kind: "seed",
   seed: new KeyMaterial(new Uint8Array(SEED)),
   transport: "udp",
   localId: null,
   peerId: null,
+  handshake: "always",
 });
 
-interface Keying {
-  readonly name: string;
-  secret(at: number): PeerSecret;
-  /** The key with which the first host has sealed a datagram. */
-  keyOf(datagram: Buffer): Uint8Array | undefined;
-}
-
-const KEYINGS: readonly Keying[] = [
-  {
-    name: "derived from a seed",
-    secret: seeded,
-    keyOf(datagram) {
-      const spi = datagram.readUInt32BE();
-      const { epoch, index: first } = decodeSpi(spi)!;
-      for (let index = first; index < INDEXES; index += INDEX_MODULUS) {
-        const key = deriveKey(SEED, { sender: OWN, receiver: PEER, index, epoch, spi, algorithm: DEFAULT_ALGORITHM });
-        if (isSealedBy(datagram, DEFAULT_ALGORITHM, key)) return key;
-      }
-      return undefined;
-    },
-  },
-  {
-    name: "from handshakes",
-    secret: () => ({ ...seeded(), handshake: "always" }),
-    keyOf: (datagram) =>
-      declaredKeys.find(({ spi, key }) => spi === datagram.readUInt32BE() && isSealedBy(datagram, DEFAULT_ALGORITHM, key))?.key,
-  },
-  {
-    name: "set by hand",
-    secret: (at) => ({ kind: "hand", out: byHand(at), in: byHand(1 - at) }),
-    // The SPI has only this key. Its IVs are masked, so they don't tell the sequence number that `isSealedBy` needs.
-    keyOf: (datagram) => (datagram.readUInt32BE() === SPI[0] ? HAND_KEYS[0] : undefined),
-  },
+const KEYINGS: readonly { readonly name: string; secret(at: number): PeerSecret }[] = [
+  { name: "from handshakes", secret: withSeed },
+  { name: "set by hand", secret: (at) => ({ kind: "hand", out: byHand(at), in: byHand(1 - at) }) },
 ];
+
+/** The key with which the first host has sealed a datagram. */
+const keyOf = (datagram: Buffer): Uint8Array | undefined =>
+  declaredKeys.find(({ spi, key }) => spi === datagram.readUInt32BE() && isSealedBy(datagram, key))?.key;
 
 const ENDS: Readonly<Record<string, (datapath: WeftDatapath, keys: Keys) => Promise<unknown>>> = {
   "another address": (datapath) => datapath.setUnderlay([OWN, OWN6]),
@@ -133,7 +105,7 @@ async function startKeys(hosts: EspPair, at: number, secret: PeerSecret): Promis
 const sockets = async (host: Host): Promise<string[]> =>
   (await host.must(["ss", "-Hlun", "sport = 4500"])).split("\n").flatMap((line) => line.split(/\s+/)[3] ?? []);
 
-test.each(KEYINGS)("with keys $name, traffic goes on and no nonce repeats", async ({ secret, keyOf }) => {
+test.each(KEYINGS)("with keys $name, traffic goes on and no nonce repeats", async ({ secret }) => {
   const { hosts, host } = await pair();
   // Otherwise several datagrams are captured as one.
   await host.ethtool("u0", { "tx-udp-segmentation": "off" });

@@ -1,5 +1,5 @@
 // Keys across crashes of real daemons with their real stores. A daemon is killed at random moments while sandboxes communicate and keys
-// change. After its start it accepts nothing that was recorded earlier, and communicates again. Two daemons with copies of one state
+// change. After its start it accepts nothing that was recorded earlier, and communicates again. Daemons with copies of one state
 // directory use no sequence number of a key twice.
 //
 // WEFT_KILLS sets the number of kills: 20 in `npm run nightly`.
@@ -8,10 +8,11 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { decodeSpi } from "../../src/keys/seeded/derived-keys.ts";
+import { senderIdOf } from "../../src/datapath/handshakes/envelope.ts";
 import { STORE_FILE } from "../../src/store/lmdb.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { ADDRESSES, encryptedHosts, SAFE_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
+import { pairsOf, rotatePair } from "../support/encryption/pair-state.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
 import { overlay } from "../support/topologies/two-hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
@@ -38,11 +39,8 @@ const refused = async (daemon: Daemon): Promise<number> => {
   return REFUSALS.reduce((sum, name) => sum + drops[name]!, 0);
 };
 
-test.for([
-  { keys: "seeded keys", handshake: false },
-  { keys: "handshakes", handshake: true },
-])(`${KILLS} kills under rotations, with $keys`, { timeout: 60_000 + KILLS * 30_000 }, async ({ handshake }) => {
-  const all = await encryptedHosts(lab, "ipv4", [], { handshake });
+test(`${KILLS} kills under rotations`, { timeout: 60_000 + KILLS * 30_000 }, async () => {
+  const all = await encryptedHosts(lab, "ipv4", [], { handshake: true });
   const { sa, sb } = all.sandboxes;
   const sides = [
     { daemon: all.a, sandbox: sa, address: UNDERLAYS.ipv4[0], from: all.b.host },
@@ -91,43 +89,58 @@ test.for([
   expect(account.rotations).toBeGreaterThan(2 * KILLS);
 });
 
-/** Starts a daemon with a peer that never answers, and returns the ESP that it sends. */
-async function lonely(name: string, origin?: Daemon): Promise<{ daemon: Daemon; capture: LinkCapture }> {
-  const [host, other] = await Promise.all([lab.host(name), lab.host(`${name}x`)]);
-  await lab.wire([host, "up0", "10.79.0.1/24"], [other, "up0", "10.79.0.2/24"]);
-  const capture = await LinkCapture.start(lab, host, "up0", "udp port 4500");
-  const daemon = new Daemon(lab, host, { underlayAddress: "10.79.0.1", nodeName: name });
-  if (origin !== undefined) copyFileSync(join(origin.stateDir, STORE_FILE), join(daemon.stateDir, STORE_FILE));
-  return { daemon, capture };
+const PAIR = ["10.79.0.1", "10.79.0.2"] as const;
+
+interface Pair {
+  readonly daemons: readonly [Daemon, Daemon];
+  readonly capture: LinkCapture;
 }
 
-test("daemons of one copied state directory use no number of a key twice", async () => {
-  const first = await lonely("c");
-  await first.daemon.start();
-  await first.daemon.must("network", "create", "--opt", "encrypted", ...overlay("safe", SAFE_VNI, 51));
-  const seed = await first.daemon.must("cluster", "keys", "new");
-  const added = await first.daemon.cli(["peer", "add", "--key-file", "-", "10.79.0.2"], { input: seed });
-  expect(added).toMatchObject({ code: 0 });
-  await first.daemon.killWeft();
-  const second = await lonely("d", first.daemon);
-  const all = [first, second];
-  await Promise.all(all.map(({ daemon }) => daemon.start()));
-  // It sends a second after its start, by its first key. If its keys are rotated before, it never uses that one.
-  const originated = async (daemon: Daemon): Promise<number> => Number((await daemon.figures()).counters.originated);
-  await Promise.all(all.map(({ daemon }) => eventually("it spoke by its first key", async () => (await originated(daemon)) > 0)));
-  for (const { daemon } of all) for (let i = 0; i < 3; i++) await daemon.must("cluster", "keys", "rotate");
-  for (const { daemon } of all) expect(await originated(daemon)).toBeGreaterThan(3);
-  const numbers = await Promise.all(
-    all.map(async ({ capture }) => {
-      const rows = await fieldsOf(await capture.stop(), "esp and ip.src == 10.79.0.1", ["esp.spi", "esp.sequence"]);
-      return rows.map(([spi, sequence]) => ({ spi: Number(spi), text: `${spi} ${sequence}` }));
-    }),
-  );
-  // Both use the same epoch and indexes, so only the authentication tells them apart.
-  const last = numbers.map((sent) => new Set(sent.map(({ spi }) => decodeSpi(spi)!).map(({ epoch, index }) => `${epoch} ${index}`)));
-  expect([...last[1]!].every((one) => last[0]!.has(one))).toBe(true);
-  const texts = numbers.flatMap((sent) => sent.map(({ text }) => text));
-  expect(texts.length).toBeGreaterThan(6);
-  expect(new Set(texts).size).toBe(texts.length);
-  for (const { daemon } of all) await daemon.law();
+/** Returns two daemons on a link of their own, which haven't started. With `origin`, they have copies of that pair's stores. */
+async function pairOn(name: string, origin?: Pair): Promise<Pair> {
+  const hosts = await Promise.all([lab.host(name), lab.host(`${name}x`)]);
+  await lab.wire([hosts[0], "up0", `${PAIR[0]}/24`], [hosts[1], "up0", `${PAIR[1]}/24`]);
+  const daemonAt = (at: 0 | 1): Daemon => {
+    const daemon = new Daemon(lab, hosts[at], { underlayAddress: PAIR[at], nodeName: `${name}${at}` });
+    if (origin !== undefined) copyFileSync(join(origin.daemons[at].stateDir, STORE_FILE), join(daemon.stateDir, STORE_FILE));
+    return daemon;
+  };
+  return { daemons: [daemonAt(0), daemonAt(1)], capture: await LinkCapture.start(lab, hosts[0], "up0", "udp port 4500") };
+}
+
+async function meet({ daemons }: Pair): Promise<void> {
+  for (const daemon of daemons) await eventually("the peer is heard", async () => (await pairsOf(daemon))[0]!.Heard);
+}
+
+test("daemons of copied state directories use no number of a key twice", async () => {
+  const first = await pairOn("c");
+  await Promise.all(first.daemons.map((daemon) => daemon.start()));
+  const input = await first.daemons[0].must("cluster", "keys", "new", "--handshake");
+  for (const [at, daemon] of first.daemons.entries()) {
+    await daemon.must("network", "create", "--opt", "encrypted", ...overlay("safe", SAFE_VNI, 51));
+    expect(await daemon.cli(["peer", "add", "--key-file", "-", PAIR[1 - at]!], { input })).toMatchObject({ code: 0 });
+  }
+  await meet(first);
+  for (const daemon of first.daemons) await daemon.killWeft();
+  const pairs = [first, await pairOn("d", first)];
+  const daemons = pairs.flatMap((pair) => pair.daemons);
+  await Promise.all(daemons.map((daemon) => daemon.start()));
+  const ephemeralKeys: string[] = [];
+  const sealed: string[] = [];
+  for (const pair of pairs) {
+    await meet(pair);
+    for (let i = 0; i < 3; i++) await rotatePair(...pair.daemons);
+    const rows = await fieldsOf(await pair.capture.stop(), "esp and not icmp", ["udp.payload"]);
+    const datagrams = rows.map(([payload]) => Buffer.from(payload!, "hex"));
+    const handshakes = datagrams.filter((datagram) => senderIdOf(datagram) !== null);
+    // The offset is that of docs/handshake.md. A message that is repeated has the same key.
+    ephemeralKeys.push(...new Set(handshakes.map((message) => message.toString("hex", 28, 60))));
+    // Each key starts with the same dummies, so a key that is used again gives the same ciphertext.
+    sealed.push(...datagrams.filter((datagram) => senderIdOf(datagram) === null).map((datagram) => datagram.toString("hex", 8)));
+  }
+  for (const texts of [ephemeralKeys, sealed]) {
+    expect(texts.length).toBeGreaterThanOrEqual(16);
+    expect(new Set(texts).size).toBe(texts.length);
+  }
+  for (const daemon of daemons) await daemon.law();
 });

@@ -50,15 +50,16 @@ async function startKeys(i: 0 | 1, variant: Variant, limits = {}): Promise<void>
   ticks[i] = job("keys", () => keys[i].tick(), { everyMs: 100 });
 }
 
-const seeded = ({ transport }: Variant): PeerSecret => ({
+const withSeed = ({ transport }: Variant): PeerSecret => ({
   kind: "seed",
   seed: new KeyMaterial(new Uint8Array(SEED)),
   transport,
   localId: null,
   peerId: null,
+  handshake: "always",
 });
 
-const addPeer = (at: 0 | 1, variant: Variant): Promise<void> => keys[at].setPeer(OUTER[variant.family][1 - at]!, 4789, seeded(variant));
+const addPeer = (at: 0 | 1, variant: Variant): Promise<void> => keys[at].setPeer(OUTER[variant.family][1 - at]!, 4789, withSeed(variant));
 const isHeard = (at: 0 | 1): boolean => keys[at].peers()[0]?.heard ?? false;
 const bothHeard = (): boolean => isHeard(0) && isHeard(1);
 const index = (at: 0 | 1): number => keys[at].peers()[0]!.index!;
@@ -89,7 +90,7 @@ async function boot(i: 0 | 1): Promise<void> {
   await startKeys(i, VARIANT);
 }
 
-describe.each<Variant>([VARIANT, { family: "ipv6", transport: "raw" }])("a seeded pair by $transport over $family", (variant) => {
+describe.each<Variant>([VARIANT, { family: "ipv6", transport: "raw" }])("a pair by $transport over $family", (variant) => {
   it("talks both ways, also when one side was told first", async () => {
     await hosts.start(variant);
     await startKeys(0, variant);
@@ -107,7 +108,7 @@ describe.each<Variant>([VARIANT, { family: "ipv6", transport: "raw" }])("a seede
   });
 });
 
-describe("a seeded pair", () => {
+describe("a pair", () => {
   it("goes on when one host, then both at once, have started again", async () => {
     await keyed(VARIANT);
     expect(await pings(0)).toMatchObject({ received: 20 });
@@ -133,7 +134,7 @@ describe("a seeded pair", () => {
     const [outside, inside] = await Promise.all([captureOf("h0", "u0"), captureOf("s0", "eth0")]);
     const talk = Promise.all([pings(0, 300), pings(1, 300)]);
     await hosts.datapaths[0]!.killWorker();
-    await expect.poll(() => index(0) >= before + 2 && isHeard(0), { timeout: 30_000 }).toBe(true);
+    await expect.poll(() => index(0) > before && isHeard(0), { timeout: 30_000 }).toBe(true);
     await talk;
     const sees = async (capture: LinkCapture): Promise<boolean> => readFileSync(await capture.stop()).includes(PING_PAYLOAD);
     expect(await Promise.all([sees(outside), sees(inside)])).toEqual([false, true]);
@@ -147,9 +148,9 @@ describe("a seeded pair", () => {
     await keyed(VARIANT);
     const pinging = pings(0, 300);
     for (let turn = 0; turn < 10; turn++) {
-      const before = index(0);
+      const before = [index(0), index(1)] as const;
       await keys[(turn & 1) as 0 | 1].rotate();
-      await expect.poll(() => index(0) === index(1) && index(0) > before).toBe(true);
+      await expect.poll(() => index(0) > before[0] && index(1) > before[1]).toBe(true);
     }
     expect(await pinging).toEqual({ sent: 300, received: 300 });
   });

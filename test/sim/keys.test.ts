@@ -1,9 +1,9 @@
-// Key services with thousands of random steps: whatever fails, no sequence number of a key is used or accepted twice, nothing is declared
-// before it is stored, and hosts that reach each other again communicate again.
+// Key services with thousands of random steps: whatever fails, no sequence number of a key is used or accepted twice, and hosts that reach
+// each other again communicate again. test/sim/handshakes.test.ts looks at each step of one pair's handshakes.
 import { describe, expect, it } from "vitest";
-import { ESP_EPOCH_KEY } from "../../src/store/keys.ts";
+import { espAddressKey } from "../../src/store/keys.ts";
 import { random } from "../support/random.ts";
-import { type Sent, SimHost, seedSecret, World } from "../support/sim/key-world.ts";
+import { type Sent, SimHost, secretFor, World } from "../support/sim/key-world.ts";
 
 const ADDRESSES = ["10.9.0.1", "10.9.0.2", "10.9.0.3"];
 const SEEDS = Array.from({ length: Math.ceil(Number(process.env.WEFT_SIMULATIONS ?? 4) / 4) }, (_, n) => n + 1);
@@ -13,7 +13,7 @@ async function meshed(seed: number): Promise<World> {
   const world = new World(random(seed));
   for (const address of ADDRESSES) await new SimHost(world, address).start();
   for (const host of world.hosts.values()) {
-    for (const peer of ADDRESSES) if (peer !== host.address) await host.keys!.setPeer(peer, 4789, seedSecret(SEED));
+    for (const peer of ADDRESSES) if (peer !== host.address) await host.keys!.setPeer(peer, 4789, secretFor("handshakes", SEED));
   }
   return world;
 }
@@ -48,7 +48,10 @@ async function step(world: World): Promise<void> {
   const others = ADDRESSES.filter((address) => address !== host.address);
   const what = dice.below(100);
   if (what < 40) {
-    if (host.keys !== null) host.send(dice.pick(others));
+    if (host.keys !== null) for (const peer of others) host.send(peer);
+  } else if (what < 43) {
+    // Otherwise few handshakes would complete, and the hosts would rarely have keys.
+    await world.exchange();
   } else if (what < 75) {
     const [sent] = world.wire.splice(dice.below(Math.max(1, world.wire.length)), 1);
     if (sent !== undefined && !dice.chance(0.2)) {
@@ -140,11 +143,11 @@ describe("key services", () => {
     expect(world.sealedBy.size).toBeGreaterThan(500);
   });
 
-  it("of a cluster meet again and again without new epochs, and never use a key twice", { timeout: 120_000 }, async () => {
+  it("of a cluster meet again and again, and never use a key twice", { timeout: 120_000 }, async () => {
     const world = new World(random(79));
     const idOf = (address: string): string => address.at(-1)!.repeat(32);
     const add = (host: SimHost, peer: string): Promise<void> =>
-      host.keys!.setPeer(peer, 4789, seedSecret(SEED, idOf(host.address), idOf(peer)));
+      host.keys!.setPeer(peer, 4789, secretFor("handshakes", SEED, idOf(host.address), idOf(peer)));
     for (const address of ADDRESSES) await new SimHost(world, address).start();
     const pairs = [...world.hosts.values()].flatMap((host) => ADDRESSES.flatMap((peer) => (peer === host.address ? [] : { host, peer })));
     for (const { host, peer } of pairs) await add(host, peer);
@@ -157,25 +160,22 @@ describe("key services", () => {
     }
     await expectRefused(world, [...world.recorded]);
     expect(world.violations).toEqual([]);
-    for (const { store } of world.hosts.values()) expect((await store.get(ESP_EPOCH_KEY))?.value).toBe(1);
   });
 
-  it("keep nothing of a peer that is gone for good, and only take a new epoch if it comes back all the same", async () => {
-    const host = new SimHost(new World(random(80)), ADDRESSES[0]!);
-    await host.start();
-    const keys = host.keys!;
-    const peer = ADDRESSES[1]!;
-    const add = (): Promise<void> => keys.setPeer(peer, 4789, seedSecret(SEED, "1".repeat(32), "2".repeat(32)));
-    const stored = async () => (await host.store.list("")).map(({ key, value }) => (key === ESP_EPOCH_KEY ? value : key));
-    await add();
-    const before = await stored();
-    await keys.forgetPeer(peer);
-    expect(await stored()).toEqual(before);
-    await keys.removePeer(peer);
-    await keys.forgetPeer(peer);
-    expect(await stored()).toEqual([1]);
-    await add();
-    expect(await stored()).toContain(2);
+  it("keep nothing of a peer that is gone for good", async () => {
+    const world = new World(random(80));
+    const [host, other] = ADDRESSES.map((address) => new SimHost(world, address)) as [SimHost, SimHost];
+    world.nat.set(other.address, { address: other.address, port: 61000 });
+    for (const one of [host, other]) await one.start();
+    await host.keys!.setPeer(other.address, 4789, secretFor("handshakes", SEED));
+    await other.keys!.setPeer(host.address, 4789, secretFor("handshakes", SEED));
+    for (let i = 0; i < 5; i++) await world.second();
+    const stored = async (): Promise<string[]> => (await host.store.list("")).map(({ key }) => key);
+    await host.keys!.forgetPeer(other.address);
+    expect(await stored()).toContain(espAddressKey(other.address));
+    await host.keys!.removePeer(other.address);
+    await host.keys!.forgetPeer(other.address);
+    expect((await stored()).filter((key) => key.includes(other.address))).toEqual([]);
   });
 
   it.each([1, 2, 3, 4, 9])("talk again with a state directory from %i starts ago, and take nothing of those starts", async (starts) => {
@@ -217,12 +217,12 @@ describe("key services", () => {
         await world.second();
       }
       await expectTalk(world, 0);
-      await playBack(world, [...world.recorded]); // what the other host has received is new to this one
+      await expectRefused(world, [...world.recorded]);
     }
     expect(world.violations).toEqual([]);
   });
 
-  it.each([2, 3, 4, 5, 6, 7])("talk again when one is put back by %i positions of the ring", async (lead) => {
+  it.each([2, 3, 4, 5, 6, 7])("talk again when one is restored after %i rotations", async (lead) => {
     const world = await meshed(79);
     await expectTalk(world, 30);
     const [one, other] = ADDRESSES.map((address) => world.hosts.get(address)!) as [SimHost, SimHost];
@@ -238,10 +238,7 @@ describe("key services", () => {
     }
     await one.restore(copy);
     await one.start();
-    for (const sent of old.reverse()) {
-      world.deliver(sent);
-      await world.settle();
-    }
+    await expectRefused(world, old.reverse());
     await expectTalk(world, 30);
     expect(world.violations).toEqual([]);
   });
@@ -287,16 +284,15 @@ describe("key services", () => {
     },
   );
 
-  it("follow several new sessions within a second while a stream comes under each unknown key", async () => {
+  it("follow several new sessions within a second while a stream comes under each lost key", async () => {
     const world = await meshed(82);
     await expectTalk(world, 30);
     const [one, other] = ADDRESSES.map((address) => world.hosts.get(address)!) as [SimHost, SimHost];
     for (let session = 0; session < 4; session++) {
       one.loseWorker();
       await world.settle();
-      for (let i = 0; i < 50; i++) one.send(other.address);
-      for (const sent of world.wire.splice(0)) world.deliver(sent);
-      await world.settle();
+      for (let i = 0; i < 50; i++) other.send(one.address);
+      await world.exchange();
       const before = other.received.length;
       one.send(other.address);
       for (const sent of world.wire.splice(0)) world.deliver(sent);
@@ -308,11 +304,10 @@ describe("key services", () => {
   it("follow each other when one turned often while it was not heard", async () => {
     const world = await meshed(80);
     await expectTalk(world, 30);
-    const [one, other] = ADDRESSES.map((address) => world.hosts.get(address)!) as [SimHost, SimHost];
+    const one = world.hosts.get(ADDRESSES[0]!)!;
     one.crash();
     await one.start();
-    one.send(other.address);
-    for (const sent of world.wire.splice(0)) world.deliver(sent); // the first datagram arrives, its answer is lost, and so are all others
+    for (const sent of world.wire.splice(0)) world.deliver(sent); // the first initiation arrives, its answer is lost, and so are all others
     await world.settle();
     for (let i = 0; i < 4; i++) await one.keys!.rotate();
     world.wire.splice(0);
@@ -338,12 +333,13 @@ describe("key services", () => {
     expect(world.violations).toEqual([]);
   });
 
-  it("take nothing twice of what came by the next key and could not be noted before a crash", async () => {
+  it("take nothing twice of what came by new keys, after a crash on a full disk", async () => {
     const world = await meshed(6);
     await expectTalk(world, 30);
     const [one, other] = ADDRESSES.map((address) => world.hosts.get(address)!) as [SimHost, SimHost];
     other.store.isFull = () => true;
     await one.keys!.rotate();
+    await world.exchange();
     one.send(other.address);
     const before = other.received.length;
     for (const sent of world.wire.splice(0)) world.deliver(sent);
@@ -376,7 +372,7 @@ describe("key services", () => {
     expect(world.violations).toEqual([]);
   });
 
-  it("store their keys as soon as the disk works again, and then refuse what was recorded without it", async () => {
+  it("refuse after a restart what was recorded while the disk was full", async () => {
     const world = await meshed(10);
     await expectTalk(world, 30);
     const [one, other] = ADDRESSES.map((address) => world.hosts.get(address)!) as [SimHost, SimHost];
@@ -433,7 +429,9 @@ describe("key services", () => {
       expect(entries.some(({ key }) => key.startsWith("secret/"))).toBe(true);
       shown.push(JSON.stringify(entries.filter(({ key }) => !key.startsWith("secret/"))));
       keys.push(...host.standing().map(({ key }) => key.subarray(0, 32)));
-      shown.push(String(await host.keys!.setPeer(host.address, 4789, seedSecret(SEED.slice(0, 31))).catch((error: Error) => error)));
+      shown.push(
+        String(await host.keys!.setPeer(host.address, 4789, secretFor("handshakes", SEED.slice(0, 31))).catch((error: Error) => error)),
+      );
     }
     const text = shown.join("\n");
     expect(text.length).toBeGreaterThan(5000);
