@@ -115,7 +115,7 @@ export async function measure(subject) {
   for (const { keys } of hosts.values()) await keys.start();
   for (const peer of peers) {
     const seed = randomBytes(32);
-    const terms = /** @type {const} */ ({ kind: "seed", transport: "udp", localId: null, peerId: null, handshake: "always" });
+    const terms = /** @type {const} */ ({ kind: "seed", transport: "udp", localId: null, peerId: null });
     await hub.keys.setPeer(peer.address, 4789, { ...terms, seed: new modules.KeyMaterial(Uint8Array.from(seed)) });
     await peer.keys.setPeer(HUB, 4789, { ...terms, seed: new modules.KeyMaterial(Uint8Array.from(seed)) });
   }

@@ -7,7 +7,7 @@
 //
 // Each exists for Weft, with TAPs and a daemon in each host, and for the kernel, with veths, a bridge and VXLAN. The kernel's overlay
 // exists a second time without offloads. It then works on packets of the MTU's size, as with a NIC that can't offload tunnels.
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inNamespace, Lab } from "../scripts/lab.mjs";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
@@ -262,8 +262,8 @@ async function weftHosts(prefix, net, encrypted, more, createHosts = twoHosts) {
   await createHosts(prefix, net);
   const daemons = [await startDaemon(`${prefix}a`, `${net}.1`, more), await startDaemon(`${prefix}b`, `${net}.2`, more)];
   const keyFile = join(lab.folder, "pair.key");
-  const hasHandshakes = existsSync(join(programOf(`${prefix}a`), "../../docs/handshake.md"));
-  const newKey = ["cluster", "keys", "new", ...(hasHandshakes ? ["--handshake"] : [])];
+  // The flag is for comparisons with 0.7.0, which makes no handshakes without it.
+  const newKey = ["cluster", "keys", "new", "--handshake"];
   if (encrypted) writeFileSync(keyFile, await weft(`${prefix}a`, newKey), { mode: 0o600 });
   for (const [side, other] of [
     ["a", 2],

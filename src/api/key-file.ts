@@ -1,4 +1,4 @@
-// The text of a key file for static peers: one line with a seed in base64. A prefix marks the kind whose peers agree on their keys by a
-// handshake. It isn't base64, so that versions without handshakes refuse the file instead of deriving keys from it.
+// The text of a key file for static peers: one line with a prefix, and a seed in base64. A file without the prefix is of the old kind. It
+// means the same here, but 0.7.0 and earlier make no handshake with it.
 
-export const HANDSHAKE_PREFIX = "weft2:";
+export const KEY_FILE_PREFIX = "weft2:";

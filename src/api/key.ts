@@ -25,7 +25,7 @@ export function espRemoteText(keyed: Pick<KeyedPeer, "remote"> | null): string {
 const keyedPeerMessage = (peer: KeyedPeer, hosts: ReadonlyMap<string, string>): KeyedPeerMessage => ({
   address: peer.address,
   encryption: encryptionText(peer),
-  forwardSecrecy: peer.hasForwardSecrecy,
+  forwardSecrecy: peer.kind === "seed",
   espTransport: peer.transport,
   ...(peer.index === null ? {} : { index: peer.index }),
   since: peer.since ?? "",
@@ -70,10 +70,10 @@ function networksWithoutPeers(controller: Controller): string[] {
 const HANDSHAKE_LOOKS = 200;
 const HANDSHAKE_LOOK_MS = 10;
 
-/** Returns the peers whose handshake hasn't succeeded. Seeded keys change without an answer. */
+/** Returns the peers whose handshake hasn't succeeded. */
 async function rotateAndWait(keys: KeyService): Promise<KeyedPeer[]> {
   const before = new Map(keys.peers().map(({ address, index }) => [address, index]));
-  const unchanged = (): KeyedPeer[] => keys.peers().filter((peer) => peer.hasForwardSecrecy && peer.index === before.get(peer.address));
+  const unchanged = (): KeyedPeer[] => keys.peers().filter((peer) => peer.kind === "seed" && peer.index === before.get(peer.address));
   await keys.rotate();
   for (let looks = 0; looks < HANDSHAKE_LOOKS && unchanged().length > 0; looks++) await pause(systemTimers, HANDSHAKE_LOOK_MS);
   return unchanged();

@@ -10,7 +10,7 @@ import type { EspAlgorithm } from "../datapath/declarations.ts";
 import { ALGORITHMS, keyBytes, SALT_BYTES } from "../datapath/esp-algorithms.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
 import { type EspTransport, type ManualAssociation, type PeerSecret, SEED_BYTES_MIN } from "../keys/key-service.ts";
-import { HANDSHAKE_PREFIX } from "./key-file.ts";
+import { KEY_FILE_PREFIX } from "./key-file.ts";
 
 const SEED_BYTES_MAX = 1024;
 const ID_BYTES_MAX = 255;
@@ -41,12 +41,12 @@ export function peerSecret(request: SecretRequest): PeerSecret | undefined {
     const transport = transportOf(espTransport);
     const ids = { localId: idOf(localId, "--local-id"), peerId: idOf(peerId, "--peer-id") };
     const text = fromFile("the key file", keyFile, MAKE_ONE, (content) => content.trim());
-    if (!text.startsWith(HANDSHAKE_PREFIX)) return { kind: "seed", seed: new KeyMaterial(seedOf(text)), transport, ...ids };
     // The names tell the two directions apart, so that a host never accepts its own handshake.
     if (localId !== "" && localId === peerId)
       throw invalidArgument(`--local-id and --peer-id are both ${JSON.stringify(localId)}: give each host its own name`);
-    const seed = new KeyMaterial(seedOf(text.slice(HANDSHAKE_PREFIX.length)));
-    return { kind: "seed", seed, transport, ...ids, handshake: "always" };
+    const hasPrefix = text.startsWith(KEY_FILE_PREFIX);
+    const seed = new KeyMaterial(seedOf(hasPrefix ? text.slice(KEY_FILE_PREFIX.length) : text));
+    return { kind: "seed", seed, transport, ...ids, ...(!hasPrefix && { isFromOldFile: true }) };
   } finally {
     keyFile.fill(0);
     saFile.fill(0);
@@ -70,7 +70,7 @@ function idOf(text: string, flag: string): string | null {
   return text === "" ? null : text;
 }
 
-const MAKE_ONE = "create one with `weft cluster keys new --handshake > FILE` and copy it to both hosts";
+const MAKE_ONE = "create one with `weft cluster keys new > FILE` and copy it to both hosts";
 
 /** Decodes and parses a file. Errors start with `what`, which names the file, and end with `remedy`. */
 function fromFile<T>(what: string, file: Uint8Array, remedy: string, read: (text: string) => T): T {
@@ -84,7 +84,7 @@ function fromFile<T>(what: string, file: Uint8Array, remedy: string, read: (text
 
 function seedOf(text: string): Uint8Array {
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(text))
-    throw invalidArgument(`the key file isn't one line of base64, with or without "${HANDSHAKE_PREFIX}" in front: ${MAKE_ONE}`);
+    throw invalidArgument(`the key file isn't one line of base64, with or without "${KEY_FILE_PREFIX}" in front: ${MAKE_ONE}`);
   const seed = new Uint8Array(Buffer.from(text, "base64"));
   if (seed.length < SEED_BYTES_MIN || seed.length > SEED_BYTES_MAX) {
     throw invalidArgument(

@@ -15,7 +15,7 @@ function staticPeerMessage(record: PeerView, networks: readonly NetworkRecord[])
     networkName: networks.find((one) => one.id === record.networkId)?.name ?? "",
     createdAt: record.createdAt,
     encryption: encryptionText(record.keyed),
-    forwardSecrecy: record.keyed?.hasForwardSecrecy ?? false,
+    forwardSecrecy: record.keyed?.kind === "seed",
     espTransport: record.keyed?.transport ?? "",
     localId: record.keyed?.localId ?? "",
     peerId: record.keyed?.peerId ?? "",

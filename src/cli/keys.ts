@@ -1,10 +1,10 @@
 // weft cluster keys, weft sa: the keys of encrypted networks, and the security associations that use them. Nothing secret is printed,
 // except a new seed.
 import { randomBytes } from "node:crypto";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { Association__Output } from "../api/generated/weft/v1/Association.ts";
 import type { KeyedPeer__Output } from "../api/generated/weft/v1/KeyedPeer.ts";
-import { HANDSHAKE_PREFIX } from "../api/key-file.ts";
+import { KEY_FILE_PREFIX } from "../api/key-file.ts";
 import { type Phrase, remedy, render, say } from "../base/phrase.ts";
 import { someOf } from "../base/text.ts";
 import { isRoamingAddress } from "../net/roaming-address.ts";
@@ -15,15 +15,11 @@ import { ago, amount, figure, span } from "./text.ts";
 
 const SEED_BYTES = 32;
 const WITHOUT_PEERS =
-  "is encrypted, but none of its peers has keys, so it reaches no other host: create a key file with `weft cluster keys new --handshake`, and run `weft peer add --key-file FILE ADDRESS` on both hosts";
-const OLD_KIND =
-  "this kind of key file gives no forward secrecy: use `weft cluster keys new --handshake`, unless one of the two hosts has Weft 0.6.0 or earlier";
+  "is encrypted, but none of its peers has keys, so it reaches no other host: create a key file with `weft cluster keys new`, and run `weft peer add --key-file FILE ADDRESS` on both hosts";
 
-const NEVER_HEARD = "has sent nothing with these keys yet:";
-const NO_HANDSHAKE = "hasn't completed a handshake yet:";
-/** A peer with a different seed, or the other kind of key file, can't be distinguished from one that is down. */
+/** A peer with a different seed can't be distinguished from one that is down. */
 const OF_STATIC_PEER =
-  "run `weft peer add --key-file FILE` there with this host's address and the same key file (one made with --handshake doesn't work with one made without), give both hosts the same --local-id and --peer-id, swapped, or none, and open UDP port 4500 between the hosts (IP protocol 50 with --esp-transport raw)";
+  "run `weft peer add --key-file FILE` there with this host's address and the same key file, give both hosts the same --local-id and --peer-id, swapped, or none, and open UDP port 4500 between the hosts (IP protocol 50 with --esp-transport raw)";
 
 const OF_HOST = "check that its daemon is running, and that UDP port 4500 is open in both directions";
 
@@ -50,7 +46,7 @@ function silence(peer: KeyedPeer__Output, nowMs: number): Phrase | null {
   const { heardAt, sentSince } = peer;
   if (heardAt === "" || nowMs - Date.parse(heardAt) < SILENCE_MS || Number(sentSince) < UNANSWERED_MIN) return null;
   const hasKeyFile = peer.node === "" && peer.encryption === "key";
-  const sameFile = hasKeyFile ? " that it still has the same key file, of the same kind," : "";
+  const sameFile = hasKeyFile ? " that it still has the same key file," : "";
   return say`${peerText(peer)} was last heard ${ago(heardAt, nowMs).toLowerCase()}, and ${sentSince} packets to it since then got no answer: ${remedy`check that its daemon is running,${sameFile} and that ${passage(peer)} in both directions`}`;
 }
 
@@ -62,7 +58,7 @@ export function silentPeer(peer: KeyedPeer__Output, nowMs: number): Phrase | nul
   // Hosts of a cluster get their keys at almost the same time, and then greet each other.
   const isNew = peer.since === "" || nowMs - Date.parse(peer.since) < SILENCE_MS;
   if (peer.node !== "" && isNew) return null;
-  return say`${peerText(peer)} ${peer.forwardSecrecy ? NO_HANDSHAKE : NEVER_HEARD} ${remedy`${peer.node === "" ? OF_STATIC_PEER : OF_HOST}`}`;
+  return say`${peerText(peer)} hasn't completed a handshake yet: ${remedy`${peer.node === "" ? OF_STATIC_PEER : OF_HOST}`}`;
 }
 
 /** Being heard only proves one direction. Returns what shows that the other one fails; null: nothing does. */
@@ -105,21 +101,20 @@ export function registerKeys(cluster: Command, host: CliRun): void {
 }
 
 function registerNew(parent: Command, host: CliRun): void {
-  addCommand<{ readonly handshake?: boolean }>(parent, host, {
+  addCommand(parent, host, {
     usage: "new",
     summary: "Print a new key file for two static peers; works without a daemon",
     examples: [
-      "(umask 077; weft cluster keys new --handshake > pair.key)   # then copy the file to the other host",
-      "weft peer add --key-file pair.key 192.0.2.2                 # on 192.0.2.1",
-      "weft peer add --key-file pair.key 192.0.2.1                 # on 192.0.2.2",
+      "(umask 077; weft cluster keys new > pair.key)   # then copy the file to the other host",
+      "weft peer add --key-file pair.key 192.0.2.2     # on 192.0.2.1",
+      "weft peer add --key-file pair.key 192.0.2.1     # on 192.0.2.2",
     ],
-    async run(session, _, { handshake }) {
+    async run(session) {
       const seed = randomBytes(SEED_BYTES);
-      session.print(`${handshake ? HANDSHAKE_PREFIX : ""}${seed.toString("base64")}\n`);
+      session.print(`${KEY_FILE_PREFIX}${seed.toString("base64")}\n`);
       seed.fill(0);
-      if (!handshake) session.report(OLD_KIND);
     },
-  }).option("--handshake", "print the kind with forward secrecy; both hosts must be newer than 0.6.0");
+  }).addOption(new Option("--handshake", "has no effect, and is accepted for existing scripts").hideHelp());
 }
 
 function registerRotate(parent: Command, host: CliRun): void {

@@ -95,7 +95,7 @@ function registerAdd(peer: Command, host: CliRun): void {
   })
     .option("--network <network>", "add it only to this network (default: all overlay networks)", networkName)
     .option("--port <port>", "UDP port on which it receives VXLAN (default: the same as this host)", integer("--port", 1, 65535))
-    .option("--key-file <file>", "the pair's key file, from `weft cluster keys new --handshake`; - for stdin")
+    .option("--key-file <file>", "the pair's key file, from `weft cluster keys new`; - for stdin")
     .option("--sa-file <file>", "file with security associations as JSON, see docs/peers.md; - for stdin")
     .option("--esp-transport <transport>", "with --key-file: udp (port 4500, the default) or raw (IP protocol 50)")
     .option("--local-id <name>", "with --key-file, if a NAT changes addresses: a name for this host")

@@ -38,7 +38,7 @@ import { ensurePredefined } from "./changes/networks/predefined.ts";
 import { inheritSharing } from "./changes/projects/sharing.ts";
 import { removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
 import { brokenWarnings } from "./plan/broken-interfaces.ts";
-import { forwardSecrecyNotes, forwardSecrecyWarnings } from "./plan/forward-secrecy.ts";
+import { keyObstacleWarnings } from "./plan/key-obstacles.ts";
 import { nameRecords } from "./plan/name-records.ts";
 import { keyWarnings } from "./plan/peers.ts";
 import { attempt } from "./state/commit.ts";
@@ -283,7 +283,7 @@ export class CnmController {
       ...natWarnings(this.#context),
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
-      ...forwardSecrecyWarnings(this.#context),
+      ...keyObstacleWarnings(this.#context),
       ...pluginWarnings(this.#context),
       ...dataWarnings(this.#context),
       ...sharingWarnings(this.#context),
@@ -315,7 +315,6 @@ export class CnmController {
     return [
       ...routeNotes(this.#context),
       ...http3Notes(this.#context),
-      ...forwardSecrecyNotes(this.#context),
       ...projectNotes(this.#context),
       ...idNotes,
       ...dataNotes(this.#context),

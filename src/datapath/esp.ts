@@ -2,7 +2,7 @@
 // program may use the port); the keys on their way to the worker; and the engine's events about keys and paths.
 //
 // The keys end with a worker, whether it dies or is replaced, and so does the record of how far each was used: sending with one of them
-// again could repeat a nonce. So its associations are dropped, encrypted networks stop, and the listener has to derive new keys.
+// again could repeat a nonce. So its associations are dropped, encrypted networks stop, and the listener has to get new keys.
 import * as abi from "../../wasm/shared/abi.ts";
 import { NOTE_BYTES_MAX } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";

@@ -16,7 +16,7 @@ export type { EspTransport };
 
 export const SEED_BYTES_MIN = 32;
 
-/** A secret that both hosts know. The keys of both directions are derived from it and renewed. */
+/** A secret that both hosts know. It authenticates the handshakes that give them their keys. */
 export interface SeedSecret {
   readonly kind: "seed";
   /** At least SEED_BYTES_MIN random bytes. */
@@ -26,13 +26,8 @@ export interface SeedSecret {
   /** Names of the two hosts, for hosts that see each other at different addresses (NAT). Null: the underlay address is the name. */
   readonly localId: string | null;
   readonly peerId: string | null;
-  /**
-   * How the pair gets its keys from the seed. Absent: it derives them, without forward secrecy.
-   *
-   *   always       by a handshake. Earlier versions can't read such a secret once it is stored
-   *   negotiated   by a handshake, unless the peer's row says that it can't (`setAbilities`). Pairs of a cluster also get there from absent
-   */
-  readonly handshake?: "always" | "negotiated";
+  /** Its key file lacked the prefix, so the peer may not make handshakes (old-key-files.ts). */
+  readonly isFromOldFile?: true;
 }
 
 /** One direction with a peer that may not be Weft, as configured by its administrator. */
@@ -98,17 +93,20 @@ export interface PeerTraffic {
 export interface KeyedPeer extends PeerTraffic {
   readonly address: string;
   readonly kind: PeerSecret["kind"];
-  /** Whether its keys come from a handshake. */
-  readonly hasForwardSecrecy: boolean;
-  /** Set if they did, until the peer's row said that it has an older version again. */
-  readonly hasFallenBack?: true;
+  /**
+   * What keeps a static peer from getting keys until an administrator acts.
+   *
+   *   old-key-file   it has never answered a handshake, perhaps because its version makes none with that file
+   *   equal-ids      both hosts have the same name. Only a secret that 0.7.0 or earlier has stored can have that
+   */
+  readonly obstacle?: "old-key-file" | "equal-ids";
   readonly transport: EspTransport;
   /** As in its secret. */
   readonly localId?: string | null;
   readonly peerId?: string | null;
   /** UDP port on which the peer's tunnel listens, inside ESP. */
   readonly vxlanPort: number;
-  /** Index of the key that seals; null for a peer that is keyed by hand. */
+  /** How many handshakes have succeeded since the start; null for a peer that is keyed by hand. */
   readonly index: number | null;
   /** When the current key was first used to send, RFC 3339; null if there is none. */
   readonly since: string | null;
@@ -146,11 +144,8 @@ export interface KeyService {
   hasPeer(address: string): boolean;
   /** Sends a datagram to each of these peers of the cluster from which nothing has arrived yet, and returns their addresses. */
   greet(addresses: readonly string[]): Promise<readonly string[]>;
-  /**
-   * The peers of the cluster, by address. Call this whenever they change. Peers without an ability are only reached directly.
-   * `handshakes` has true if the rows of both hosts list that feature, and false if a manager answers and the peer's row lacks it.
-   */
-  setAbilities(abilities: ReadonlyMap<string, PeerAbility>, handshakes: ReadonlyMap<string, boolean>): Promise<void>;
+  /** The peers of the cluster, by address. Call this whenever they change. Peers without an ability are only reached directly. */
+  setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void>;
   /** Calls the listener when the kind of some peer's path changes. */
   onPath(listener: () => void): void;
   /** What this host relays for others. */

@@ -1,36 +1,9 @@
-// Limits of the key service: how much work strangers can cause, how often a failure is logged, and which keys two peers can't share.
+// Limits of the key service: how often a failure is logged, and which keys two peers can't share.
 
 import { forbidden } from "../base/errors.ts";
 import type { DatapathLog } from "../datapath/datapath-api.ts";
 import type { PeerSecret } from "./key-service.ts";
 import type { Peer } from "./peer.ts";
-import { RateLimit } from "./rate-limit.ts";
-
-// ── datagrams with unknown keys ──
-
-const GUESSES_PER_SECOND = 16;
-
-/**
- * Selects the peers to test a datagram with an unknown key against: those at the sender's address, and in turn some of those that may be
- * anywhere and have seeded keys. The latter are limited, because every datagram from a stranger would be tested against all of them.
- */
-export class CandidateSelector {
-  readonly #guesses = new RateLimit(GUESSES_PER_SECOND);
-  #turn = 0;
-
-  /** The peers at the sender's address come first. */
-  select<T extends { readonly peer: Peer }>(all: Iterable<T>, sender: string, nowMs: number): T[] {
-    const selected: T[] = [];
-    const elsewhere: T[] = [];
-    for (const held of all) {
-      const { address, roams, view } = held.peer;
-      if (address === sender || view.remote?.address === sender) selected.push(held);
-      else if (roams && !view.hasForwardSecrecy) elsewhere.push(held);
-    }
-    for (let i = 0; i < elsewhere.length && this.#guesses.take(nowMs); i++) selected.push(elsewhere[this.#turn++ % elsewhere.length]!);
-    return selected;
-  }
-}
 
 // ── failures ──
 

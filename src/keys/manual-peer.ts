@@ -68,7 +68,6 @@ export class ManualPeer implements Peer {
     return {
       address: this.address,
       kind: "hand",
-      hasForwardSecrecy: false,
       transport,
       vxlanPort: this.#vxlanPort,
       index: null,
@@ -144,15 +143,13 @@ export class ManualPeer implements Peer {
   }
 
   /** Follows the peer to another port, but not to another address, because the administrator configured the address. */
-  async event(event: PeerEvent): Promise<boolean> {
-    if (event.kind === "unknown-spi") return false;
+  async event(event: PeerEvent): Promise<void> {
     if (event.kind === "first-use") this.#isHeard = true;
-    if (event.kind !== "moved" || this.isStale || event.sender !== this.address) return true;
+    if (event.kind !== "moved" || this.isStale || event.sender !== this.address) return;
     const { senderPort } = event;
-    if (this.#udpPort === null || this.#udpPort === senderPort || senderPort === 0) return true; // nothing can be sent to port 0
+    if (this.#udpPort === null || this.#udpPort === senderPort || senderPort === 0) return; // nothing can be sent to port 0
     this.#udpPort = senderPort;
     await this.#declare(this.#built.losses);
-    return true;
   }
 
   async tick(): Promise<void> {

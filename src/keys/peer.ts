@@ -39,23 +39,18 @@ export interface Peer extends PathPeer {
   readonly claims: readonly string[];
   /** True if the declared associations aren't the desired ones, or if it is unknown how far they were used. `renew` repairs both. */
   readonly isStale: boolean;
-  /** True while the store has an older state than the one in use. */
-  readonly isUnstored?: boolean;
   /**
    * Handles the death of the worker. The service calls this immediately instead of queueing it, because a declaration in progress must not
    * restore a used key.
    */
   lose(): void;
-  /** Starts a new session: stores its state first, then declares the associations. */
+  /** Starts a new session. Any state that it needs is stored before the associations are declared. */
   renew(): Promise<void>;
-  /** Shows the peer a new session without waiting for traffic. Absent: it needn't be told. */
-  announce?(): Promise<void>;
   /** When the association was built, on the monotonic clock; null if it isn't this peer's. */
   sinceMs(association: string): number | null;
   /** Reports whether the peer's datagrams may come from unknown addresses. */
   readonly roams: boolean;
-  /** Returns false for a datagram under an unknown key that isn't this peer's. */
-  event(event: PeerEvent): Promise<boolean>;
+  event(event: PeerEvent): Promise<void>;
   tick(): Promise<void>;
   rotate(): Promise<void>;
   /** Stores what the next start needs. */

@@ -5,7 +5,8 @@ import type { KeyMaterial } from "../datapath/key-material.ts";
 import { parseAddress } from "../net/address.ts";
 import type { SeedSecret } from "./key-service.ts";
 
-export const HKDF_SALT = Buffer.from("weft esp v1");
+/** Stored entries have fingerprints in their names, so this never changes. */
+const FINGERPRINT_SALT = Buffer.from("weft esp v1");
 const FINGERPRINT_BYTES = 16;
 
 /** Puts a 16-bit length before each field, so different lists never give the same bytes. */
@@ -28,7 +29,7 @@ export function hkdf(ikm: Uint8Array, salt: Uint8Array, info: Uint8Array, length
 export function fingerprint(secret: KeyMaterial): string {
   const copy = secret.copy();
   try {
-    return Buffer.from(hkdf(copy, HKDF_SALT, Buffer.from("fingerprint"), FINGERPRINT_BYTES)).toString("hex");
+    return Buffer.from(hkdf(copy, FINGERPRINT_SALT, Buffer.from("fingerprint"), FINGERPRINT_BYTES)).toString("hex");
   } finally {
     copy.fill(0);
   }
@@ -48,6 +49,10 @@ export function pairNames(names: Names, address: string, ownAddresses: readonly 
     throw unavailable(`peer ${address} can't have keys: this host has no IPv${parseAddress(address).family} underlay address`);
   return { own, peer: names.peerId ?? address };
 }
+
+/** Reports whether `pairNames` returns the same name twice. */
+export const hasEqualNames = (names: Names, address: string, ownAddresses: readonly string[]): boolean =>
+  ownName(names, address, ownAddresses) === (names.peerId ?? address);
 
 /** The seed with both names in alphabetical order, because either host may be the sender (KeyClaims). */
 export function seedClaims(secret: SeedSecret, address: string, ownAddresses: readonly string[]): readonly string[] {

@@ -9,18 +9,18 @@
 // It fails closed: a peer whose first state can't be stored has no association, and so no traffic. Nor has a peer while this host may be a
 // clone.
 
-import { alreadyExists, invalidArgument, WeftError } from "../base/errors.ts";
+import { alreadyExists, invalidArgument } from "../base/errors.ts";
 import type { Machine } from "../base/machine.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { compareText } from "../base/text.ts";
 import { TrackedMap } from "../base/tracked.ts";
 import type { AssociationEntry, DatapathLog, DatapathService, EspEvent } from "../datapath/datapath-api.ts";
 import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
-import { ESP_EPOCH_KEY, espAddressKey, espChoiceKey, espPairKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
-import type { Entry, Json, Put, Store } from "../store/store.ts";
+import { espAddressKey, espOldFileKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
+import type { Entry, Put, Store } from "../store/store.ts";
 import { CopiedPeers } from "./copied-peers.ts";
 import { freshRandom, type RandomSources } from "./fresh-random.ts";
-import { HandshakePeer } from "./handshake/handshake-peer.ts";
+import { type HandshakeHost, HandshakePeer } from "./handshake/handshake-peer.ts";
 import { MessageClock } from "./handshake/message-clock.ts";
 import { PeerSessions } from "./handshake/spis.ts";
 import {
@@ -32,19 +32,14 @@ import {
   type RelayedPair,
   SEED_BYTES_MIN,
 } from "./key-service.ts";
-import { CandidateSelector, FailureLog, KeyClaims } from "./limits.ts";
+import { FailureLog, KeyClaims } from "./limits.ts";
 import { ManualPeer } from "./manual-peer.ts";
+import { OldKeyFiles } from "./old-key-files.ts";
 import { READING_INTERVAL_MS, TrafficLog } from "./paths/liveness.ts";
-import { encodeNote, isHostId } from "./paths/notes.ts";
+import { encodeNote } from "./paths/notes.ts";
 import { RelayDirectory, type RelaySettings } from "./paths/relay-directory.ts";
 import { Relaying, type RelayingHost } from "./paths/relaying.ts";
 import { type KeyLimits, ownerOf, type Peer, type PeerEvent, type PeerHost } from "./peer.ts";
-import { NegotiatedPeer, type NegotiatingHost } from "./seeded/negotiated-peer.ts";
-import { SeedUses } from "./seeded/seed-uses.ts";
-import { SeededPeer } from "./seeded/seeded-peer.ts";
-import { choicePut, HANDSHAKES } from "./seeded/stored-choice.ts";
-import { EpochCounter, readStoredEpoch, readStoredRing } from "./seeded/stored-ring.ts";
-import { TestBudget } from "./seeded/test-budget.ts";
 import { readSecret, secretJson } from "./stored.ts";
 import { type ReadRtc, TimeJumps } from "./time-jumps.ts";
 
@@ -89,30 +84,27 @@ type Moved = EspEvent & { readonly kind: "moved" };
 export class Keys implements KeyService {
   readonly #options: KeysOptions;
   readonly #held = new TrackedMap<string, HeldPeer>();
-  readonly #host: NegotiatingHost;
-  readonly #epochs: EpochCounter;
+  readonly #host: HandshakeHost;
   readonly #queue = new SerialQueue();
   /** Datagrams with unknown keys in the queue. */
   #unknownWaiting = 0;
   #isStopped = false;
-  readonly #candidates = new CandidateSelector();
   readonly #claims = new KeyClaims();
-  readonly #seedUses = new SeedUses();
   readonly #copied: CopiedPeers;
+  readonly #oldFiles: OldKeyFiles;
   readonly #failures: FailureLog;
   readonly #traffic = new TrafficLog();
   readonly #relaying: Relaying;
   readonly #directory: RelayDirectory;
   #nextReadingMs = 0;
   #serial = 0;
-  #handshakes: ReadonlyMap<string, boolean> = new Map();
   readonly #jumps: TimeJumps;
 
   constructor(options: KeysOptions) {
     this.#options = options;
     const { store, datapath, clock, log, underlayAddresses, limits } = options;
-    this.#epochs = new EpochCounter(store);
     this.#copied = new CopiedPeers(options.machine, underlayAddresses);
+    this.#oldFiles = new OldKeyFiles(store, clock);
     this.#jumps = new TimeJumps(clock, options.readRtc);
     this.#failures = new FailureLog(log);
     const tell: RelayingHost["tell"] = async (address, note, place) => void (await datapath.tell(address, encodeNote(note), place));
@@ -144,14 +136,10 @@ export class Keys implements KeyService {
       get: async (key) => (await store.get(key))?.value ?? null,
       list: async (prefix) => (await store.list(prefix)).map(({ value }) => value),
       put: (puts) => this.#commit(puts),
-      epoch: () => this.#epochs.current(),
-      nextEpoch: () => this.#epochs.next(),
-      rowsListHandshake: (address) => this.#handshakes.get(address),
       hasFastAes: options.hasFastAes ?? (() => true),
       nextSerial: () => ++this.#serial,
       messageClock: new MessageClock(store, clock),
       peerSessions: new PeerSessions(),
-      tests: new TestBudget(),
       directory: this.#directory,
     };
   }
@@ -165,13 +153,14 @@ export class Keys implements KeyService {
     for (const entry of entries) this.#read(entry);
     for (const { key } of damaged) this.#read({ key, value: null, revision: 0 });
     await this.#host.messageClock.start();
+    await this.#oldFiles.start();
     this.#options.datapath.onEspEvent((event) => this.#event(event));
     await this.#queue.run(async () => {
       const exposed = [...this.#held.values()].flatMap(({ peer }) => (isFooledByClone(peer) ? peer.address : []));
       const puts = await this.#copied.read(this.#options.store, exposed);
       // On a full disk, the next start compares with the same machine again.
       if (puts.length > 0) await this.#commit(puts).catch(() => {});
-      await this.#beginStale();
+      await this.#renewStale();
       await this.#relaying.start(this.#options.clock.monotonicMs()).catch((error: Error) => {
         this.#options.log("error", `cannot continue to relay traffic between other hosts: ${error.message}`);
       });
@@ -181,14 +170,8 @@ export class Keys implements KeyService {
   /** Starts to use the keys that were held back while this host might have been a clone. */
   async resume(): Promise<void> {
     await this.#queue.run(async () => {
-      if (!this.#isStopped) await this.#beginStale();
+      if (!this.#isStopped) await this.#renewStale();
     });
-  }
-
-  async #beginStale(): Promise<void> {
-    const stale = [...this.#held.values()].filter(({ peer }) => peer.isStale);
-    await this.#renewStale();
-    for (const { peer } of stale) if (!peer.isStale) await this.#failures.run(peer, async () => await peer.announce?.());
   }
 
   #isHeldBack(peer: Peer): boolean {
@@ -204,7 +187,6 @@ export class Keys implements KeyService {
       const { address, vxlanPort, secret } = readSecret(entry);
       const peer = this.#create(address, vxlanPort, secret);
       this.#claims.check(peer);
-      this.#seedUses.note(peer);
       this.#hold(peer);
     } catch (error) {
       this.#options.log("error", (error as Error).message);
@@ -218,9 +200,7 @@ export class Keys implements KeyService {
 
   #create(address: string, vxlanPort: number, secret: PeerSecret): Peer {
     if (secret.kind === "hand") return new ManualPeer(this.#host, address, vxlanPort, secret);
-    if (secret.handshake === "always") return new HandshakePeer(this.#host, address, vxlanPort, secret);
-    const isOfCluster = isHostId(secret.localId) && isHostId(secret.peerId) && secret.localId !== secret.peerId;
-    return new (isOfCluster ? NegotiatedPeer : SeededPeer)(this.#host, address, vxlanPort, secret);
+    return new HandshakePeer(this.#host, address, vxlanPort, secret);
   }
 
   async stop(): Promise<void> {
@@ -254,34 +234,31 @@ export class Keys implements KeyService {
         throw invalidArgument(`the seed has ${secret.seed.lengthBytes} bytes: use at least ${SEED_BYTES_MIN} random bytes`);
       const peer = this.#create(address, vxlanPort, secret);
       this.#claims.check(peer);
-      if (!this.#seedUses.continues(peer)) await this.#epochs.next();
-      this.#seedUses.note(peer);
-      const key = peerSecretKey(address);
-      const puts: Put[] = [{ key, value: secretJson(vxlanPort, secret) }];
+      const hasOldFile = secret.kind === "seed" && secret.isFromOldFile === true;
+      const puts: Put[] = [{ key: peerSecretKey(address), value: secretJson(vxlanPort, secret) }];
       if (isFooledByClone(peer)) puts.push(...this.#copied.puts);
-      if (secret.kind === "seed" && secret.handshake === "negotiated") puts.push(choicePut(address, secret.seed, HANDSHAKES));
+      if (hasOldFile) puts.push({ key: espOldFileKey(address), value: true });
       await this.#commit(puts);
       try {
         if (!this.#isHeldBack(peer)) await peer.renew();
       } catch (error) {
-        await this.#commit([], [key]);
+        await this.#deleteSecret(address);
         await this.#withdraw(address).catch(() => {});
         peer.destroy();
         throw error;
       }
       this.#hold(peer);
+      if (hasOldFile) this.#oldFiles.add(address);
     });
   }
 
   async removePeer(address: string): Promise<void> {
     await this.#queue.run(async () => {
       const held = this.#held.get(address);
-      await this.#dropDamaged(address);
       if (held !== undefined) await this.#failures.run(held.peer, () => held.peer.stop());
       // Even if no peer is held: `start` leaves out secrets that it can't use.
-      await this.#commit([], [peerSecretKey(address)]);
+      await this.#deleteSecret(address);
       if (held === undefined) return;
-      if (held.peer.isUnstored) this.#seedUses.forgetRing(address);
       this.#held.delete(address);
       this.#copied.forget(address);
       this.#claims.release(held.peer);
@@ -293,6 +270,11 @@ export class Keys implements KeyService {
     });
   }
 
+  async #deleteSecret(address: string): Promise<void> {
+    await this.#commit([], [peerSecretKey(address), espOldFileKey(address)]);
+    this.#oldFiles.forget(address);
+  }
+
   async #withdraw(address: string): Promise<void> {
     await this.#options.datapath.withdraw(ownerOf(address));
     await this.#options.datapath.expectHandshakes(address, null);
@@ -300,33 +282,8 @@ export class Keys implements KeyService {
 
   async forgetPeer(address: string): Promise<void> {
     await this.#queue.run(async () => {
-      if (this.#held.has(address)) return;
-      this.#seedUses.retire(address);
-      await this.#commit([], [espPairKey(address), espAddressKey(address), espChoiceKey(address)]);
-      if (!this.#seedUses.isCrowded) return;
-      await this.#epochs.next();
-      this.#seedUses.forgetRetired();
+      if (!this.#held.has(address)) await this.#commit([], [espAddressKey(address)]);
     });
-  }
-
-  /**
-   * Deletes the peer's ring if it is damaged, and the count of starts if it is damaged and no other peer needs it. Either damage keeps the
-   * peer without keys, and the error asked for the peer to be added again with another key. Nothing was sealed with that key yet, so both
-   * may start again.
-   */
-  async #dropDamaged(address: string): Promise<void> {
-    const { store } = this.#options;
-    const drop = async (key: string, read: (value: Json) => unknown): Promise<void> => {
-      try {
-        read((await store.get(key))?.value ?? null);
-      } catch (error) {
-        if (!(error instanceof WeftError) || error.code !== "DATA_LOSS") throw error;
-        await this.#commit([], [key]);
-        this.#seedUses.forgetRing(address);
-      }
-    };
-    await drop(espPairKey(address), (value) => readStoredRing(value, address));
-    if ([...this.#held.keys()].every((other) => other === address)) await drop(ESP_EPOCH_KEY, readStoredEpoch);
   }
 
   async greet(addresses: readonly string[]): Promise<readonly string[]> {
@@ -341,8 +298,7 @@ export class Keys implements KeyService {
     return this.#held.has(address);
   }
 
-  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>, handshakes: ReadonlyMap<string, boolean>): Promise<void> {
-    this.#handshakes = handshakes;
+  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void> {
     this.#directory.setAbilities(abilities);
   }
 
@@ -355,15 +311,20 @@ export class Keys implements KeyService {
   }
 
   peers(): readonly KeyedPeer[] {
-    return [...this.#held.values()]
-      .map(({ peer }) => ({ ...peer.view, ...this.#traffic.of(peer.address) }))
-      .sort((a, b) => compareText(a.address, b.address));
+    return [...this.#held.values()].map(({ peer }) => this.#keyedPeer(peer)).sort((a, b) => compareText(a.address, b.address));
+  }
+
+  #keyedPeer(peer: Peer): KeyedPeer {
+    const keyed = { ...peer.view, ...this.#traffic.of(peer.address) };
+    // A stale peer isn't asked for a handshake, and has a warning of its own.
+    return !peer.isStale && this.#oldFiles.isOverdue(peer.address) ? { ...keyed, obstacle: "old-key-file" } : keyed;
   }
 
   get warnings(): readonly Diagnostic[] {
     const missing = [...this.#held.values()].flatMap(({ peer }) => {
       const reason = this.#failures.renewalFailure(peer);
-      return reason === undefined ? [] : diagnostic("keys-missing")`peer ${peer.address} has no valid keys: ${reason}`;
+      if (reason === undefined || peer.view.obstacle !== undefined) return [];
+      return diagnostic("keys-missing")`peer ${peer.address} has no valid keys: ${reason}`;
     });
     return [...missing, ...this.#copied.warnings];
   }
@@ -410,14 +371,15 @@ export class Keys implements KeyService {
       for (const { peer } of this.#held.values()) if (!peer.isStale) await this.#failures.repeat(peer, "tick");
       await this.#relaying.tick(now, this.#options.relay.mbit > 0).catch(() => {});
       await this.#host.messageClock.store().catch(() => {});
+      await this.#oldFiles.store();
     });
   }
 
   /** Keys that were configured by hand stay the same in any case. */
   async #beginSessions(): Promise<void> {
-    const seeded = [...this.#held.values()].map(({ peer }) => peer).filter(({ view, isStale }) => view.kind === "seed" && !isStale);
-    if (seeded.length > 0) this.#options.log("info", "the host's clock was changed: starting new keys", { peers: seeded.length });
-    for (const peer of seeded) await this.#failures.repeat(peer, "renew");
+    const renewed = [...this.#held.values()].map(({ peer }) => peer).filter(({ view, isStale }) => view.kind === "seed" && !isStale);
+    if (renewed.length > 0) this.#options.log("info", "the host's clock was changed: starting new keys", { peers: renewed.length });
+    for (const peer of renewed) await this.#failures.repeat(peer, "renew");
   }
 
   #event(event: EspEvent): void {
@@ -468,27 +430,22 @@ export class Keys implements KeyService {
     });
   }
 
-  /** Passes the event to the peer. Returns false if it didn't concern the peer, or couldn't be delivered. */
-  async #deliver({ peer }: HeldPeer, event: PeerEvent): Promise<boolean> {
-    if (peer.isStale || this.#held.get(peer.address)?.peer !== peer) return false;
-    let isTaken = false;
-    await this.#failures.run(peer, async () => {
-      isTaken = await peer.event(event);
-    });
-    return isTaken;
+  async #deliver({ peer }: HeldPeer, event: PeerEvent): Promise<void> {
+    if (peer.isStale || this.#held.get(peer.address)?.peer !== peer) return;
+    await this.#failures.run(peer, () => peer.event(event));
+    if (this.#oldFiles.has(peer.address) && peer.view.heard) await this.#oldFiles.answered(peer.address);
   }
 
-  /** Finds the peer that sent a datagram with an unknown key. Strangers can send many of these, so only some of them can wait. */
+  /** Passes a datagram with an unknown key to the peers at its source. Strangers can send many of these, so only some of them can wait. */
   #unknown(event: EspEvent & { kind: "unknown-spi" }): void {
     if (this.#unknownWaiting > this.#held.size + UNKNOWN_WAITING_MAX) return;
-    const expected = this.#held.get(this.#directory.expected(event.spi) ?? "");
-    const candidates =
-      expected === undefined ? this.#candidates.select(this.#held.values(), event.sender, this.#options.clock.monotonicMs()) : [expected];
+    const isAtSource = ({ peer }: HeldPeer): boolean => (peer.view.remote?.address ?? peer.address) === event.sender;
+    const candidates = [...this.#held.values()].filter(isAtSource);
     if (candidates.length === 0) return;
     this.#unknownWaiting++;
     void this.#queue.run(async () => {
       this.#unknownWaiting--;
-      for (const held of candidates) if (await this.#deliver(held, event)) return;
+      for (const held of candidates) await this.#deliver(held, event);
     });
   }
 }

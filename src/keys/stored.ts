@@ -6,7 +6,7 @@ import { ALGORITHMS } from "../datapath/esp-algorithms.ts";
 import { KeyMaterial } from "../datapath/key-material.ts";
 import { PEER_SECRET_PREFIX } from "../store/keys.ts";
 import type { Entry, Json } from "../store/store.ts";
-import type { ManualAssociation, PeerSecret, SeedSecret } from "./key-service.ts";
+import type { ManualAssociation, PeerSecret } from "./key-service.ts";
 
 // ── secrets: JSON with the bytes in base64, in separate store entries, apart from everything that is shown ──
 
@@ -31,8 +31,7 @@ const peerSecret = z.strictObject({
   vxlanPort: z.int(),
   secret: z.discriminatedUnion("kind", [
     z.strictObject({
-      /** "handshake": the seed may only authenticate handshakes. Version 0.6.0 refuses that kind, and so derives no keys from it. */
-      kind: z.literal(["seed", "handshake"]),
+      kind: z.literal("handshake"),
       seed: bytes,
       algorithm,
       transport,
@@ -64,8 +63,10 @@ export function secretJson(vxlanPort: number, secret: PeerSecret): Json {
   };
   if (secret.kind === "hand") return { vxlanPort, secret: { kind: "hand", out: manualJson(secret.out), in: manualJson(secret.in) } };
   const { seed, algorithm, transport, localId, peerId } = secret;
-  const kind = secret.handshake === "always" ? "handshake" : "seed";
-  return { vxlanPort, secret: { kind, seed: toBase64(seed), algorithm: algorithm ?? DEFAULT_ALGORITHM, transport, localId, peerId } };
+  return {
+    vxlanPort,
+    secret: { kind: "handshake", seed: toBase64(seed), algorithm: algorithm ?? DEFAULT_ALGORITHM, transport, localId, peerId },
+  };
 }
 
 /** Throws DATA_LOSS if the entry is damaged. The message contains nothing of its value. */
@@ -75,10 +76,7 @@ export function readSecret({ key, value }: Entry): StoredSecret {
   if (!parsed.success)
     throw new WeftError("DATA_LOSS", `the stored secret of peer ${address} is damaged: remove the peer and add it again`);
   const { vxlanPort, secret } = parsed.data;
-  if (secret.kind !== "hand") {
-    const seeded: SeedSecret = { ...secret, kind: "seed", seed: fromBase64(secret.seed) };
-    return { address, vxlanPort, secret: secret.kind === "handshake" ? { ...seeded, handshake: "always" } : seeded };
-  }
+  if (secret.kind === "handshake") return { address, vxlanPort, secret: { ...secret, kind: "seed", seed: fromBase64(secret.seed) } };
   const read = (one: z.output<typeof manual>): ManualAssociation => ({ ...one, key: fromBase64(one.key) });
   return { address, vxlanPort, secret: { kind: "hand", out: read(secret.out), in: read(secret.in) } };
 }
@@ -87,14 +85,13 @@ export function readSecret({ key, value }: Entry): StoredSecret {
 
 const used = z.object({ number: z.int().min(0) });
 
-export function readStored<T>(schema: z.ZodType<T>, what: string, value: Json): T {
-  const result = schema.safeParse(value);
-  if (result.success) return result.data;
+/** The sequence number up to which a manual key was used. */
+export function readStoredNumber(value: Json): number {
+  if (value === null) return 0;
+  const result = used.safeParse(value);
+  if (result.success) return result.data.number;
   throw new WeftError(
     "DATA_LOSS",
-    `the stored ${what} is damaged: restore the store from a backup, or remove the peer and add it again with another key`,
+    "the stored sequence number of a key is damaged: restore the store from a backup, or remove the peer and add it again with another key",
   );
 }
-
-/** The sequence number up to which a manual key was used. */
-export const readStoredNumber = (value: Json): number => (value === null ? 0 : readStored(used, "sequence number of a key", value).number);

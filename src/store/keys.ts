@@ -25,21 +25,18 @@ export const ULA_KEY = `${IPAM_PREFIX}ula/global-id`;
 /** Leases of the API's clients. Only controller/upkeep/client-leases.ts reads them. */
 export const CLIENT_LEASE_PREFIX = "client-lease/";
 
-/** How often this host has started new sessions with peers that share a seed. */
-export const ESP_EPOCH_KEY = "esp/epoch";
 /** About the latest time in this host's handshakes. */
 export const ESP_TIME_KEY = "esp/time";
 /** The machine on which the keys of static peers were stored. */
 export const ESP_MACHINE_KEY = "esp/machine";
 export const PEER_SECRET_PREFIX = "secret/peer/";
 export const peerSecretKey = (address: string): string => `${PEER_SECRET_PREFIX}${address}`;
-/** The state of a pair's key ring. It remains when the peer is removed, because the same seed may be added again. */
-export const espPairKey = (address: string): string => `esp/pair/${address}`;
-/** Where a peer that makes handshakes was last heard. */
+/** Where a peer with a seed was last heard. */
 export const espAddressKey = (address: string): string => `esp/address/${address}`;
-/** Whether a pair of a cluster makes handshakes. It remains too, because the pair mustn't come back with seeded keys. */
-export const espChoiceKey = (address: string): string => `esp/choice/${address}`;
-/** How far a manual key was used, by the key's fingerprint. It remains for the same reason. */
+/** A static peer whose key file was of the old kind, and that has never made a handshake. */
+export const ESP_OLD_FILE_PREFIX = "esp/old-file/";
+export const espOldFileKey = (address: string): string => `${ESP_OLD_FILE_PREFIX}${address}`;
+/** How far a manual key was used, by the key's fingerprint. It remains when the peer is removed, because the key may be added again. */
 export const espHandKey = (fingerprint: string): string => `${ESP_HAND_PREFIX}${fingerprint}`;
 export const ESP_HAND_PREFIX = "esp/hand/";
 /** The SPI with which one host sends to another through this relay. */
@@ -50,7 +47,7 @@ export const relayKey = (sender: string, receiver: string): string => `${RELAY_P
 export const CLUSTER_SELF_KEY = "cluster/self";
 /** Its private keys. */
 export const CLUSTER_SECRETS_KEY = "secret/cluster";
-/** Hosts of the cluster that have keys: by address, the public key that their keys were derived from. */
+/** Hosts of the cluster that have keys: by address, the public key that their seed was derived from. */
 export const CLUSTER_PEER_PREFIX = "cluster/peer/";
 export const clusterPeerKey = (address: string): string => `${CLUSTER_PEER_PREFIX}${address}`;
 

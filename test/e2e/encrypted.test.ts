@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { isSealedBy } from "../../src/keys/seeded/derived-keys.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { ADDRESSES, type EncryptedHosts, encryptedHosts, PLAIN_VNI, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
-import { formsOf, keysOf, type ShownAssociation } from "../support/encryption/key-forms.ts";
+import { formsOf } from "../support/encryption/key-forms.ts";
+import { openedByKeyIn, openedByStoredKey, sealedIn } from "../support/encryption/key-search.ts";
 import { Lab } from "../support/hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 import { datagramSizes, servers, transfer } from "../support/traffic/traffic.ts";
@@ -127,26 +127,17 @@ test("new keys under way lose nothing", async () => {
   const pinging = all.sandboxes.sa.pings(ADDRESSES.sb[0], 300, 0.01);
   for (const daemon of [a, b, a, b]) expect(await daemon.must("cluster", "keys", "rotate")).toBe("1 pair has a new key");
   expect(await pinging).toEqual({ sent: 300, received: 300 });
-  // The hosts follow each other, and each changes its key twice.
   expect(await index()).toBeGreaterThanOrEqual(before + 4);
   expect(await errors()).toEqual([]);
 });
 
-test("the seed, and the keys made of it, are in nothing that anybody else sees, however much is logged", async () => {
+test("the seed and the keys are in nothing that anybody else sees, however much is logged", async () => {
   const { api } = a;
   const seed = Buffer.from(all.seed, "base64");
   const capture = await LinkCapture.start(lab, all.hostA, "up0");
   expect(await all.sandboxes.sa.reaches(ADDRESSES.sb[0], ["-i", "0.02"])).toBe(true);
-  const { Index: index } = (await a.json("cluster", "keys", "ls"))[0];
-  const shownKeys = (await a.json("sa")) as ShownAssociation[];
-  const keys = keysOf(seed, UNDERLAYS.ipv4, index, shownKeys);
-  const sealed = await fieldsOf(await capture.stop(), "esp", ["udp.payload"]);
-  // These are the keys that were used on the wire.
-  for (const [hex] of sealed) {
-    const bytes = Buffer.from(hex!, "hex");
-    expect(keys.some(({ spi, key }) => spi === bytes.readUInt32BE(0) && isSealedBy(bytes, "aes-256-gcm", key))).toBe(true);
-  }
-  expect(sealed.length).toBeGreaterThanOrEqual(6);
+  const sealed = await sealedIn(await capture.stop());
+  expect(sealed.length).toBeGreaterThanOrEqual(2);
 
   const answers = await Promise.all([
     ...[api.call("node", "Info", {}), api.call("key", "List", {}), api.call("key", "Associations", { network: "" })],
@@ -169,8 +160,8 @@ test("the seed, and the keys made of it, are in nothing that anybody else sees, 
     }
   });
   const text = [...shown, ...lines].join("\n");
-  const secrets = [seed, ...keys.map(({ key }) => key)].flatMap(formsOf);
-  expect(secrets.filter((form) => text.includes(form))).toEqual([]);
+  expect(formsOf(seed).filter((form) => text.includes(form))).toEqual([]);
+  expect(openedByKeyIn(sealed, [Buffer.from(text, "latin1")])).toEqual([]);
 
   const files = readdirSync(a.stateDir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && !entry.parentPath.endsWith("/netns") && entry.name !== "cables")
@@ -186,6 +177,5 @@ test("the seed, and the keys made of it, are in nothing that anybody else sees, 
   expect(database.length).toBeGreaterThanOrEqual(1);
   for (const path of database) expect(statSync(path).mode & 0o777).toBe(0o600);
   expect(statSync(a.stateDir).mode & 0o077).toBe(0);
-  const derived = keys.flatMap(({ key }) => formsOf(key));
-  expect(files.filter((path) => holds(path, derived))).toEqual([]);
+  expect(openedByStoredKey(sealed, [a.stateDir])).toEqual([]);
 });

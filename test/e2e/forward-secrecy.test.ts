@@ -1,14 +1,11 @@
-// Someone has recorded a pair's traffic, and gets the state directories of both hosts. With a handshake, these open none of it. The
-// controls show that the same searches succeed where the keys are seeded or stored.
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+// Someone has recorded a pair's traffic, and gets the state directories of both hosts. With a handshake, these open none of it. Manual keys
+// are the control for the search for stored keys, and test/nightly/encrypted-versions.test.ts has the one for the search by seed.
+import { randomBytes } from "node:crypto";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
-import { expectRemedy } from "../support/diagnostics.ts";
-import { ADDRESSES, type EncryptedHosts, encryptedHosts, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
-import { keysOf } from "../support/encryption/key-forms.ts";
+import { ADDRESSES, encryptedHosts, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
 import { openedBySeed, openedByStoredKey, sealedIn } from "../support/encryption/key-search.ts";
-import { rotatePair, secrecyDiagnostics, secrecyOf } from "../support/encryption/pair-state.ts";
+import { keyDiagnostics, rotatePair, secrecyOf } from "../support/encryption/pair-state.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { joined } from "../support/topologies/cluster-hosts.ts";
 import { inhabit, NETWORK } from "../support/topologies/roaming-pairs.ts";
@@ -32,42 +29,36 @@ async function record(a: Daemon, b: Daemon, sandbox: Host, address: string): Pro
   return datagrams;
 }
 
-const recordPeers = ({ a, b, sandboxes }: EncryptedHosts): Promise<Buffer[]> => record(a, b, sandboxes.sa, ADDRESSES.sb[0]);
-
-/** Writes the current seeded keys into the state directory, in the form of a stored record. */
-async function plantKeys({ a, seed }: EncryptedHosts): Promise<void> {
-  const [{ Index: index }] = await a.json("cluster", "keys", "ls");
-  const keys = keysOf(Buffer.from(seed, "base64"), UNDERLAYS.ipv4, index, await a.json("sa"));
-  writeFileSync(join(a.stateDir, "planted.json"), JSON.stringify(keys.map(({ key }) => Buffer.from(key).toString("base64"))));
+/** Adds the static peers of `encryptedHosts` again, each with its own input for the flag. */
+async function addAgain(daemons: readonly [Daemon, Daemon], flag: string, inputs: readonly [string, string]): Promise<void> {
+  for (const [at, daemon] of daemons.entries()) {
+    const peer = UNDERLAYS.ipv4[1 - at]!;
+    await daemon.must("peer", "rm", peer);
+    expect(await daemon.cli(["peer", "add", flag, "-", peer], { input: inputs[at]! })).toMatchObject({ code: 0 });
+  }
 }
 
-test("an old key file gives all keys of static peers, and none after the remedy of its note", async () => {
-  const all = await encryptedHosts(lab, "ipv4");
-  const { a, b } = all;
-  const seeded = await recordPeers(all);
-  expect(openedBySeed(seeded, a.stateDir, b.stateDir)).toEqual(seeded);
-  expect(await secrecyOf(a)).toEqual({ [UNDERLAYS.ipv4[1]]: false });
-  await plantKeys(all);
-  expect(openedByStoredKey(seeded, [a.stateDir])).not.toEqual([]);
-
-  await expectRemedy(
-    "forward-secrecy-missing",
-    () => secrecyDiagnostics(a),
-    async () => {
-      const input = await a.must("cluster", "keys", "new", "--handshake");
-      for (const [at, daemon] of [b, a].entries()) {
-        await daemon.must("peer", "rm", UNDERLAYS.ipv4[at]!);
-        expect(await daemon.cli(["peer", "add", "--key-file", "-", UNDERLAYS.ipv4[at]!], { input })).toMatchObject({ code: 0 });
-      }
-    },
-  );
-  const datagrams = await recordPeers(all);
+test("the state directories of static peers give none of the keys of an old key file, but all manual ones", async () => {
+  const { a, b, seed, sandboxes } = await encryptedHosts(lab, "ipv4");
+  await addAgain([a, b], "--key-file", [seed, seed]);
+  const datagrams = await record(a, b, sandboxes.sa, ADDRESSES.sb[0]);
   expect(await secrecyOf(a)).toEqual({ [UNDERLAYS.ipv4[1]]: true });
-  expect(await secrecyDiagnostics(b)).toEqual([]);
   expect(openedBySeed(datagrams, a.stateDir, b.stateDir)).toEqual([]);
-  // A clean stop stores the most.
-  for (const daemon of [a, b]) await daemon.sigterm();
-  expect(openedByStoredKey(datagrams, [a.stateDir, b.stateDir])).toEqual([]);
+
+  const hex = (bytes: number): string => randomBytes(bytes).toString("hex");
+  const [there, back] = [0x1001, 0x2002].map((spi) => ({ spi, algorithm: "aes-256-gcm", key: hex(32), salt: hex(4), esn: true }));
+  const stopAndSearch = async (sealed: readonly Buffer[]): Promise<Buffer[]> => {
+    // A clean stop stores the most.
+    for (const daemon of [a, b]) await daemon.sigterm();
+    return openedByStoredKey(sealed, [a.stateDir, b.stateDir]);
+  };
+  expect(await stopAndSearch(datagrams)).toEqual([]);
+
+  await Promise.all([a.start(), b.start()]);
+  await addAgain([a, b], "--sa-file", [JSON.stringify({ out: there, in: back }), JSON.stringify({ out: back, in: there })]);
+  const capture = await LinkCapture.start(lab, a.host, "up0", "udp port 4500");
+  expect(await sandboxes.sa.reaches(ADDRESSES.sb[0])).toBe(true);
+  expect(await stopAndSearch(await sealedIn(await capture.stop()))).toHaveLength(2);
 });
 
 test("the state directories of two hosts of a cluster give none of their keys", async () => {
@@ -77,36 +68,10 @@ test("the state directories of two hosts of a cluster give none of their keys", 
   await eventually("the network is on b", async () => (await b.must("network", "ls")).includes(NETWORK));
   const { sandbox } = await inhabit(a, "a");
   const { address } = await inhabit(b, "b");
-  for (const daemon of daemons) expect(await secrecyDiagnostics(daemon)).toEqual([]);
+  for (const daemon of daemons) expect(await keyDiagnostics(daemon)).toEqual([]);
   const datagrams = await record(a, b, sandbox, address);
   expect(await secrecyOf(a)).toEqual({ b: true });
   expect(await secrecyOf(b)).toEqual({ a: true });
   expect(openedBySeed(datagrams, a.stateDir, b.stateDir)).toEqual([]);
   expect(openedByStoredKey(datagrams, [a.stateDir, b.stateDir])).toEqual([]);
-});
-
-test("the note's commands keep a static peer's names and network", async () => {
-  const { a, b, seed, sandboxes } = await encryptedHosts(lab, "ipv4");
-  const network = "safe";
-  const names = ["b", "a"];
-  for (const [at, daemon] of [b, a].entries()) {
-    const options = ["--network", network, "--local-id", names[at]!, "--peer-id", names[1 - at]!];
-    await daemon.must("peer", "rm", UNDERLAYS.ipv4[at]!);
-    expect(await daemon.cli(["peer", "add", "--key-file", "-", ...options, UNDERLAYS.ipv4[at]!], { input: seed })).toMatchObject({
-      code: 0,
-    });
-  }
-  const input = await a.must("cluster", "keys", "new", "--handshake");
-  const follow = async (daemon: Daemon): Promise<void> => {
-    const [note] = await secrecyDiagnostics(daemon);
-    for (const step of note!.remedy.match(/weft peer [^`]*/g)!)
-      expect(await daemon.cli(step.replace("FILE", "-").split(" ").slice(1), { input })).toMatchObject({ code: 0 });
-  };
-  await follow(a);
-  expect(await a.json("cluster", "keys", "rotate")).toEqual({ Pairs: 0, Unanswered: [UNDERLAYS.ipv4[1]] });
-  expect(await a.json("cluster", "keys", "ls")).toMatchObject([{ Since: "", Heard: false }]);
-  await follow(b);
-  expect(await sandboxes.sa.reaches(ADDRESSES.sb[0])).toBe(true);
-  expect(await a.json("peer", "ls")).toMatchObject([{ Network: network, LocalId: "a", PeerId: "b", ForwardSecrecy: true }]);
-  expect(await a.json("cluster", "keys", "rotate")).toEqual({ Pairs: 1, Unanswered: [] });
 });

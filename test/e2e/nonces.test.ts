@@ -53,7 +53,6 @@ const withSeed = (): SeedSecret => ({
   transport: "udp",
   localId: null,
   peerId: null,
-  handshake: "always",
 });
 
 const KEYINGS: readonly { readonly name: string; secret(at: number): PeerSecret }[] = [

@@ -64,7 +64,7 @@ async function shakeHands(role: "initiator" | "responder", ids?: Ids, ciphers = 
   const daemon = await Daemon.start(lab, weftHost, { underlayAddress: WEFT_ADDRESS, args: ["--set", `datapath.crypto=${ciphers.crypto}`] });
   await daemon.must("network", "create", "--opt", "encrypted", ...overlay("safe", SAFE_VNI, 51));
   const keyFile = join(daemon.stateDir, "pair.key");
-  writeFileSync(keyFile, await daemon.must("cluster", "keys", "new", "--handshake"), { mode: 0o600 });
+  writeFileSync(keyFile, await daemon.must("cluster", "keys", "new"), { mode: 0o600 });
 
   const names = ids === undefined ? [] : [ids.peer, ids.weft];
   const peer = lab.background(peerHost, ["/usr/bin/python3", PEER, role, ciphers.wish, keyFile, PEER_ADDRESS, WEFT_ADDRESS, ...names]);

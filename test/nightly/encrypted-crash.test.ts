@@ -40,7 +40,7 @@ const refused = async (daemon: Daemon): Promise<number> => {
 };
 
 test(`${KILLS} kills under rotations`, { timeout: 60_000 + KILLS * 30_000 }, async () => {
-  const all = await encryptedHosts(lab, "ipv4", [], { handshake: true });
+  const all = await encryptedHosts(lab, "ipv4");
   const { sa, sb } = all.sandboxes;
   const sides = [
     { daemon: all.a, sandbox: sa, address: UNDERLAYS.ipv4[0], from: all.b.host },
@@ -115,7 +115,7 @@ async function meet({ daemons }: Pair): Promise<void> {
 test("daemons of copied state directories use no number of a key twice", async () => {
   const first = await pairOn("c");
   await Promise.all(first.daemons.map((daemon) => daemon.start()));
-  const input = await first.daemons[0].must("cluster", "keys", "new", "--handshake");
+  const input = await first.daemons[0].must("cluster", "keys", "new");
   for (const [at, daemon] of first.daemons.entries()) {
     await daemon.must("network", "create", "--opt", "encrypted", ...overlay("safe", SAFE_VNI, 51));
     expect(await daemon.cli(["peer", "add", "--key-file", "-", PAIR[1 - at]!], { input })).toMatchObject({ code: 0 });

@@ -1,9 +1,9 @@
-// Static peers whose key file makes them agree on their keys by a handshake, with each transport and family.
+// Static peers that agree on their keys by a handshake, with each transport and family.
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import type { EspTransport } from "../../src/keys/key-service.ts";
-import { type Daemon, eventually } from "../support/daemon.ts";
+import type { Daemon } from "../support/daemon.ts";
 import { ADDRESSES, type EncryptedHosts, encryptedHosts, UNDERLAYS } from "../support/encryption/encrypted-hosts.ts";
-import { pairsOf, rotatePair, secrecyDiagnostics } from "../support/encryption/pair-state.ts";
+import { keyDiagnostics, pairsOf, rotatePair } from "../support/encryption/pair-state.ts";
 import { Lab } from "../support/hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
 import { servers, transfer } from "../support/traffic/traffic.ts";
@@ -33,7 +33,7 @@ describe.each(VARIANTS)("by $transport over $family", ({ family, transport }) =>
   let b: Daemon;
 
   beforeAll(async () => {
-    all = await encryptedHosts(lab, family, [], { handshake: true, transport });
+    all = await encryptedHosts(lab, family, [], transport);
     a = all.a;
     b = all.b;
     await servers(lab, all.sandboxes.sb);
@@ -58,7 +58,7 @@ describe.each(VARIANTS)("by $transport over $family", ({ family, transport }) =>
     expect(await fieldsOf(file, "esp.sequence == 0", ["frame.number"])).not.toEqual([]);
     for (const daemon of [a, b]) {
       expect(await pairsOf(daemon)).toMatchObject([{ ForwardSecrecy: true, Transport: transport, Heard: true }]);
-      expect(await secrecyDiagnostics(daemon)).toEqual([]);
+      expect(await keyDiagnostics(daemon)).toEqual([]);
     }
   });
 
@@ -97,7 +97,7 @@ describe("a pair", () => {
 
   test("rekeys by itself without loss", async () => {
     lab = new Lab();
-    const all = await encryptedHosts(lab, "ipv4", ["--set", "keys.rekeyS=1"], { handshake: true });
+    const all = await encryptedHosts(lab, "ipv4", ["--set", "keys.rekeyS=1"]);
     await expectNoLoss(all);
     const capture = await LinkCapture.start(lab, all.hostA, "up0", "udp port 4500");
     expect(await all.sandboxes.sa.pings(ADDRESSES.sb[0], 1200, 0.005)).toEqual({ sent: 1200, received: 1200 });
@@ -105,25 +105,11 @@ describe("a pair", () => {
     expect(handshakes.length).toBeGreaterThanOrEqual(4);
   });
 
-  test("with one seed in both kinds of file passes nothing, and both hosts name that cause", async () => {
+  test("with one seed in both kinds of file works", async () => {
     lab = new Lab();
-    const all = await encryptedHosts(lab, "ipv4", [], { handshake: true });
-    const { a, b, sandboxes } = all;
-    const giveB = async (...flags: readonly string[]): Promise<void> => {
-      await b.must("peer", "rm", UNDERLAYS.ipv4[0]);
-      expect(await b.cli(["peer", "add", ...flags, UNDERLAYS.ipv4[0]], { input: all.seed })).toMatchObject({ code: 0 });
-    };
-    await giveB("--key-file", "-");
-    await a.replace();
-    expect(await sandboxes.sa.reaches(ADDRESSES.sb[0], ["-w", "3"])).toBe(false);
-    expect(await sandboxes.sb.reaches(ADDRESSES.sa[0], ["-w", "3"])).toBe(false);
-    for (const daemon of [a, b]) {
-      const { stderr } = await daemon.cli(["cluster", "keys", "ls"]);
-      expect(stderr).toContain("one made with --handshake doesn't work with one made without");
-    }
-    expect(await pairsOf(a)).toMatchObject([{ ForwardSecrecy: true, Heard: false }]);
-    await giveB("--key-file", all.keyFile);
-    await eventually("a is heard", async () => (await pairsOf(b))[0]!.Heard);
+    const all = await encryptedHosts(lab, "ipv4");
+    await all.b.must("peer", "rm", UNDERLAYS.ipv4[0]);
+    expect(await all.b.cli(["peer", "add", "--key-file", "-", UNDERLAYS.ipv4[0]], { input: all.seed })).toMatchObject({ code: 0 });
     await expectNoLoss(all);
   });
 });

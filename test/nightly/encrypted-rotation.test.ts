@@ -85,9 +85,9 @@ test(`${RATE_GBPS} Gbit/s for ${SECONDS} s, new keys every ${TURN_MS} ms`, { tim
   const rotating = (async () => {
     let turns = 0;
     for (let next = Date.now(); !over; turns++) {
-      const index = await indexOf(a);
+      const [ofA, ofB] = [await indexOf(a), await indexOf(b)];
       await [a, b][turns % 2]!.api.call("key", "Rotate", {});
-      await eventually("both have new keys", async () => (await indexOf(a)) > index && (await indexOf(b)) === (await indexOf(a)));
+      await eventually("both have new keys", async () => (await indexOf(a)) > ofA && (await indexOf(b)) > ofB);
       next = Math.max(next + TURN_MS, Date.now());
       await pause(next - Date.now());
     }

@@ -1,275 +1,171 @@
-// Forward secrecy beside 0.6.0, which has none: as a relay, as a peer, after its upgrade, and after the downgrade of docs/upgrade.md.
-// @needs release:a0cfabe8
-// @reads docs/upgrade.md
+// Static peers through the upgrade from the previous release, which makes no handshake with a key file of the old kind.
+// @needs release:dd7f5695
 
-import { copyFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { Daemon, eventually, WEFT } from "../support/daemon.ts";
+import { randomBytes } from "node:crypto";
+import { afterEach, beforeAll, beforeEach, expect, it, vi } from "vitest";
+import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
+import { Daemon, WEFT } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { openedBySeed, sealedIn } from "../support/encryption/key-search.ts";
-import { secrecyDiagnostics, secrecyOf } from "../support/encryption/pair-state.ts";
+import { keyDiagnostics, secrecyOf } from "../support/encryption/pair-state.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { exampleOf } from "../support/manual/pages.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
-import { diagnosed } from "../support/status.ts";
 import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
-import { Laptop } from "../support/topologies/laptops.ts";
-import { answeredAfter, inhabit, type Member, NETWORK, pathTo } from "../support/topologies/roaming-pairs.ts";
+import { answeredAfter, inhabit, type Member, NETWORK } from "../support/topologies/roaming-pairs.ts";
+import { PYTHON } from "../support/topologies/routed-host.ts";
+import { SERVER, TALKER } from "../support/traffic/echo-programs.ts";
 import { LinkCapture } from "../support/traffic/link-capture.ts";
 
-// The first run builds the earlier version.
+// The first run builds the previous release.
 vi.setConfig({ hookTimeout: 1_800_000, testTimeout: 300_000 });
 
-/** The peer's address on the page. */
-const PAGE_PEER = "192.0.2.2";
+/** Longer than a daemon waits before it warns. */
+const WARNING_MS = 60_000;
 
-let earlier: string;
-beforeAll(() => {
-  earlier = earlierWeft("a0cfabe8");
-});
-
-/** A daemon whose version of Weft can be changed. */
-interface Installation {
-  readonly daemon: Daemon;
+interface Peer extends Member {
+  /** The other host's underlay address. */
+  readonly other: string;
   /** Replaces the daemon, as the package does. */
-  install(weft: string): Promise<void>;
-  /** Runs a line of the manual in the state directory, with the installed version. Its `apt install` starts 0.6.0. */
-  type(line: string): Promise<string>;
+  upgrade(): Promise<void>;
 }
 
-type Versioned = Member & Installation;
+let previous: string;
+let lab: Lab;
+let a: Peer;
+let b: Peer;
 
-async function installOn(lab: Lab, host: Host, nodeName: string, first: string, args: readonly string[] = []): Promise<Installation> {
-  let weft = first;
-  const daemon = await Daemon.start(lab, host, {
-    nodeName,
-    args,
+async function peerOn(link: Host, index: number, name: string): Promise<Peer> {
+  let weft = previous;
+  const daemon = await Daemon.start(lab, await hostOnLink(lab, link, index, name), {
+    nodeName: name,
+    args: ["--underlay-address", addressOf(index)],
     get weft() {
       return weft;
     },
   });
-  const install = async (next: string): Promise<void> => {
-    weft = next;
+  const addresses = ["--subnet", "10.2.0.0/24", "--ip-range", `10.2.0.${64 * (index + 1)}/26`];
+  const vni = ["-o", "com.docker.network.driver.overlay.vxlanid_list=4097"];
+  await daemon.must("network", "create", "-d", "overlay", "--opt", "encrypted", ...addresses, ...vni, NETWORK);
+  const upgrade = async (): Promise<void> => {
+    weft = WEFT;
     await daemon.replace();
   };
-  const type = async (line: string): Promise<string> => {
-    if (line.startsWith("apt install --allow-downgrades ./weft*_0.6.0_")) return await install(earlier).then(() => "");
-    const env = { WEFT_SOCKET: daemon.socket, PATH: `${dirname(weft)}:${process.env.PATH}` };
-    return await host.must(["sh", "-ec", `cd ${daemon.stateDir}; ${line}`], { env });
+  return { ...(await inhabit(daemon, name)), other: addressOf(1 - index), upgrade };
+}
+
+beforeAll(() => {
+  previous = earlierWeft(LATEST_RELEASE);
+});
+beforeEach(async () => {
+  lab = new Lab();
+  const { link } = await clusterHosts(lab, 0);
+  [a, b] = await Promise.all([peerOn(link, 0, "a"), peerOn(link, 1, "b")]);
+});
+afterEach(() => lab.dispose());
+
+/** What `weft cluster keys new` of the previous release prints. */
+const oldKeyFile = (): string => `${randomBytes(32).toString("base64")}\n`;
+
+async function addPeer({ daemon, other }: Peer, input: string, ...flags: readonly string[]): Promise<void> {
+  expect(await daemon.cli(["peer", "add", "--key-file", "-", ...flags, other], { input })).toMatchObject({ code: 0 });
+}
+
+async function talk(): Promise<void> {
+  await answeredAfter(a, b);
+  await answeredAfter(b, a);
+}
+
+/** Opens a TCP connection, and returns a function that has a word echoed on it. */
+async function connect(): Promise<(word: string) => Promise<unknown>> {
+  await lab.background(b.sandbox, [...PYTHON, SERVER, "81"]).until(/serving/);
+  const talker = lab.background(a.sandbox, [...PYTHON, TALKER, b.address, "81"]);
+  return (word) => {
+    talker.child.stdin!.write(`${word}\n`);
+    return talker.until(new RegExp(word));
   };
-  return { daemon, install, type };
 }
 
-/** The commands of the downgrade: for static peers, and for the host itself. */
-function downgradeSteps(): { readonly ofPeers: readonly string[]; readonly ofHost: readonly string[] } {
-  const [ofPeers, ofHost] = exampleOf("upgrade.md", "To 0.6.0").map(({ steps }) => steps.map(({ command }) => command));
-  return { ofPeers: ofPeers!, ofHost: ofHost! };
+/** Returns the share of the pair's keys that their state directories give. */
+async function exposure(): Promise<number> {
+  const capture = await LinkCapture.start(lab, a.daemon.host, "up0", "udp port 4500");
+  await talk();
+  const datagrams = await sealedIn(await capture.stop());
+  expect(datagrams.length).toBeGreaterThanOrEqual(2);
+  return openedBySeed(datagrams, a.daemon.stateDir, b.daemon.stateDir).length / datagrams.length;
 }
 
-async function downgrade(host: Installation): Promise<void> {
-  for (const line of downgradeSteps().ofHost) await host.type(line);
-}
+const warningsOfA = () => keyDiagnostics(a.daemon);
 
-async function talk(one: Member, other: Member): Promise<void> {
-  await answeredAfter(one, other);
-  await answeredAfter(other, one);
-}
+it("a pair with an old key file warns until its second host is upgraded, and then has forward secrecy", async () => {
+  const file = oldKeyFile();
+  for (const peer of [a, b]) await addPeer(peer, file);
+  await talk();
+  expect(await exposure()).toBe(1);
+  const echo = await connect();
+  await echo("before");
 
-describe("in a cluster", () => {
-  const lab = new Lab();
-  let link: Host;
-  let manager: Versioned;
-  let server: Versioned;
-  let one: Versioned;
-  let two: Versioned;
-
-  async function joinWith(host: Host, name: string, weft: string): Promise<Versioned> {
-    const installation = await installOn(lab, host, name, weft);
-    const { daemon } = installation;
-    const token = await manager.daemon.must("cluster", "token", "worker", "-q");
-    await daemon.must("cluster", "join", "--token", token, addressOf(0));
-    await eventually("the network is there", async () => (await daemon.must("network", "ls")).includes(NETWORK));
-    return { ...installation, ...(await inhabit(daemon, name)) };
+  await a.upgrade();
+  const upgradeB = async (): Promise<void> => {
+    expect(await a.sandbox.reaches(b.address, ["-w", "1"], 1)).toBe(false);
+    await b.upgrade();
+  };
+  const warning = await expectRemedy("keys-await-upgrade", warningsOfA, upgradeB, { timeoutMs: WARNING_MS });
+  expect(warning.text).toContain(`peer ${a.other}`);
+  await echo("after");
+  expect(await exposure()).toBe(0);
+  for (const { daemon, other } of [a, b]) {
+    expect(await secrecyOf(daemon)).toEqual({ [other]: true });
+    expect(await keyDiagnostics(daemon)).toEqual([]);
   }
-
-  /** Their NATs change ports, so they never find a direct path to each other. */
-  const behindNat = async (index: number, name: string): Promise<Versioned> =>
-    await joinWith((await Laptop.on(lab, { link }, name, addressOf(index), "changes")).host, name, WEFT);
-
-  async function allTalk(): Promise<void> {
-    const hosts = [manager, server, one, two];
-    for (const [at, host] of hosts.entries()) for (const other of hosts.slice(at + 1)) await talk(host, other);
-  }
-
-  /** Returns how many of the keys between the manager and the server their state directories give. */
-  async function exposure(): Promise<"all" | "some" | "none"> {
-    const capture = await LinkCapture.start(lab, server.daemon.host, "up0", `udp port 4500 and host ${addressOf(0)}`);
-    await talk(manager, server);
-    const datagrams = await sealedIn(await capture.stop());
-    expect(datagrams.length).toBeGreaterThanOrEqual(2);
-    const opened = openedBySeed(datagrams, manager.daemon.stateDir, server.daemon.stateDir);
-    return opened.length === 0 ? "none" : opened.length === datagrams.length ? "all" : "some";
-  }
-
-  const secrecy = ({ daemon }: Versioned) => expect.poll(() => secrecyOf(daemon), { timeout: 30_000 });
-
-  beforeAll(async () => {
-    ({ link } = await clusterHosts(lab, 0));
-    const first = await installOn(lab, await hostOnLink(lab, link, 0, "a"), "a", earlier);
-    await first.daemon.must("cluster", "init", "--advertise-address", addressOf(0));
-    await first.daemon.must("network", "create", "-d", "overlay", "--opt", "encrypted", NETWORK);
-    manager = { ...first, ...(await inhabit(first.daemon, "a")) };
-    server = await joinWith(await hostOnLink(lab, link, 1, "b"), "b", WEFT);
-    one = await behindNat(20, "one");
-    two = await behindNat(21, "two");
-  });
-  afterAll(() => lab.dispose());
-
-  it("two hosts behind NATs have forward secrecy through a relay of 0.6.0, but none with it", async () => {
-    await allTalk();
-    expect(await pathTo(one, two)).toBe("by a");
-    expect(await secrecyOf(one.daemon)).toEqual({ a: false, b: true, two: true });
-    expect(await secrecyOf(two.daemon)).toEqual({ a: false, b: true, one: true });
-    expect(await secrecyDiagnostics(one.daemon)).toMatchObject([
-      { code: "forward-secrecy-missing", text: expect.stringContaining("traffic with a has no forward secrecy") },
-    ]);
-    expect(await exposure()).toBe("all");
-  });
-
-  it("they rotate their keys through it without loss, and find each other after restarts", async () => {
-    const pinging = one.sandbox.pings(two.address, 400, 0.01);
-    for (const { daemon } of [one, two, one, two]) await daemon.must("cluster", "keys", "rotate");
-    expect(await pinging).toEqual({ sent: 400, received: 400 });
-    for (const { daemon } of [one, manager, two]) {
-      await daemon.killWeft();
-      await daemon.start();
-      await talk(one, two);
-    }
-    expect(await pathTo(one, two)).toBe("by a");
-    expect(await secrecyOf(one.daemon)).toMatchObject({ two: true });
-  });
-
-  it("the upgrade of the manager gives its pairs forward secrecy", async () => {
-    await expectRemedy(
-      "forward-secrecy-missing",
-      () => secrecyDiagnostics(server.daemon),
-      () => manager.install(WEFT),
-    );
-    await secrecy(manager).toEqual({ b: true, one: true, two: true });
-    await secrecy(one).toEqual({ a: true, b: true, two: true });
-    await allTalk();
-    expect(await exposure()).toBe("none");
-    for (const { daemon } of [manager, server, one, two]) expect(await secrecyDiagnostics(daemon)).toEqual([]);
-  });
-
-  it("a downgraded worker is reached again, and the others warn until it is upgraded", async () => {
-    await downgrade(server);
-    await allTalk();
-    expect(await exposure()).toBe("all");
-    expect(await secrecyOf(one.daemon)).toEqual({ a: true, b: false, two: true });
-    await manager.install(WEFT);
-    await talk(manager, server);
-    expect(await secrecyDiagnostics(manager.daemon)).toMatchObject([{ code: "forward-secrecy-lost" }]);
-    const warning = await expectRemedy(
-      "forward-secrecy-lost",
-      () => secrecyDiagnostics(one.daemon),
-      () => server.install(WEFT),
-    );
-    expect(warning.text).toContain("traffic with b has lost its forward secrecy");
-    await secrecy(server).toEqual({ a: true, one: true, two: true });
-    await allTalk();
-    expect(await exposure()).toBe("none");
-  });
-
-  it("a host that is downgraded while no manager answers is cut off, until one does", async () => {
-    await manager.daemon.sigterm();
-    await server.install(earlier);
-    // Longer than a pair waits before it falls back.
-    expect(await one.sandbox.reaches(server.address, ["-w", "20"], 1)).toBe(false);
-    expect(await secrecyOf(one.daemon)).toMatchObject({ b: true });
-    await manager.daemon.start();
-    await allTalk();
-    expect(await secrecyOf(one.daemon)).toMatchObject({ b: false });
-  });
-
-  it("all hosts go back, one after the other", async () => {
-    for (const host of [manager, one, two]) {
-      await downgrade(host);
-      await allTalk();
-    }
-    for (const { daemon } of [manager, server, one, two]) {
-      expect(await diagnosed(daemon, "keys-missing")).toEqual([]);
-      await daemon.law();
-    }
-  });
 });
 
-describe("static peers", () => {
-  const lab = new Lab();
-  let a: Versioned;
-  let b: Versioned;
-
-  async function peerOn(link: Host, index: number, name: string, weft: string): Promise<Versioned> {
-    const host = await hostOnLink(lab, link, index, name);
-    const installation = await installOn(lab, host, name, weft, ["--underlay-address", addressOf(index)]);
-    const addresses = ["--subnet", "10.2.0.0/24", "--ip-range", `10.2.0.${64 * (index + 1)}/26`];
-    const vni = ["-o", "com.docker.network.driver.overlay.vxlanid_list=4097"];
-    await installation.daemon.must("network", "create", "-d", "overlay", "--opt", "encrypted", ...addresses, ...vni, NETWORK);
-    return { ...installation, ...(await inhabit(installation.daemon, name)) };
+it("a pair with a new key file works after each upgrade", async () => {
+  const file = await a.daemon.must("cluster", "keys", "new", "--handshake");
+  for (const peer of [a, b]) await addPeer(peer, file);
+  await talk();
+  const echo = await connect();
+  await echo("before");
+  for (const [at, peer] of [a, b].entries()) {
+    await peer.upgrade();
+    expect(await a.sandbox.reaches(b.address, ["-w", "2"], 1)).toBe(true);
+    await echo(`after${at}`);
+    expect(await keyDiagnostics(peer.daemon)).toEqual([]);
   }
+});
 
-  const copyKeyFile = (): void => copyFileSync(join(a.daemon.stateDir, "pair.key"), join(b.daemon.stateDir, "pair.key"));
+it("a peer that is added with an old key file has the same warning, and a new file works with the previous release", async () => {
+  await a.upgrade();
+  const file = oldKeyFile();
+  for (const peer of [a, b]) await addPeer(peer, file);
+  const replaceFile = async (): Promise<void> => {
+    const next = await a.daemon.must("cluster", "keys", "new");
+    for (const peer of [a, b]) {
+      await peer.daemon.must("peer", "rm", peer.other);
+      await addPeer(peer, next);
+    }
+  };
+  await expectRemedy("keys-await-upgrade", warningsOfA, replaceFile, { timeoutMs: WARNING_MS });
+  await talk();
+});
 
-  async function typeOnBoth(lines: readonly string[]): Promise<void> {
-    for (const line of lines) await a.type(line.replace(PAGE_PEER, addressOf(1)));
-    for (const line of lines) await b.type(line.replace(PAGE_PEER, addressOf(0)));
-  }
-
-  beforeAll(async () => {
-    const { link } = await clusterHosts(lab, 0);
-    a = await peerOn(link, 0, "a", WEFT);
-    b = await peerOn(link, 1, "b", earlier);
+it("a pair with equal ids works again after the steps of its warning, which keep its network", async () => {
+  const file = oldKeyFile();
+  for (const peer of [a, b]) await addPeer(peer, file, "--network", NETWORK, "--local-id", "pair", "--peer-id", "pair");
+  await talk();
+  await a.upgrade();
+  await expectRemedy("keys-equal-ids", warningsOfA, async ({ steps }) => {
+    expect(await warningsOfA()).toHaveLength(1);
+    const [create, ...commands] = steps.map(({ text }) => text.split(" ").slice(1));
+    const input = await a.daemon.must(...create!);
+    for (const { daemon, other } of [a, b]) {
+      const [own, peer] = daemon === a.daemon ? ["a", "b"] : ["b", "a"];
+      const values: Record<string, string | undefined> = { FILE: "-", THIS_HOST: own, THAT_HOST: peer, [a.other]: other };
+      for (const words of commands) {
+        const argv = words.map((word) => values[word] ?? word);
+        expect(await daemon.cli(argv, { input })).toMatchObject({ code: 0 });
+      }
+    }
   });
-  afterAll(() => lab.dispose());
-
-  it("0.6.0 refuses a key file for handshakes, and works with the old kind", async () => {
-    const input = await a.daemon.must("cluster", "keys", "new", "--handshake");
-    const refused = await b.daemon.cli(["peer", "add", "--key-file", "-", addressOf(0)], { input });
-    expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("the key file isn't one line of base64") });
-    expect(await b.daemon.json("peer", "ls")).toEqual([]);
-    await a.type("(umask 077; weft cluster keys new > pair.key)");
-    copyKeyFile();
-    await typeOnBoth([`weft peer add --key-file pair.key ${PAGE_PEER}`]);
-    await talk(a, b);
-  });
-
-  it("keep their seeded keys after the upgrade, until they get a new key file", async () => {
-    await b.install(WEFT);
-    await talk(a, b);
-    expect(await secrecyOf(b.daemon)).toEqual({ [addressOf(0)]: false });
-    await a.type("(umask 077; weft cluster keys new --handshake > pair.key)");
-    copyKeyFile();
-    await typeOnBoth([`weft peer rm ${PAGE_PEER}`, `weft peer add --key-file pair.key ${PAGE_PEER}`]);
-    await talk(a, b);
-    expect(await secrecyOf(b.daemon)).toEqual({ [addressOf(0)]: true });
-  });
-
-  it("0.6.0 sends nothing to a peer whose key file wasn't replaced, and says so", async () => {
-    await b.install(earlier);
-    expect(await b.sandbox.reaches(a.address, ["-w", "3"], 1)).toBe(false);
-    expect((await b.daemon.cli(["status"])).stdout).toContain(`peer ${addressOf(0)} has no keys`);
-    await b.install(WEFT);
-    await talk(a, b);
-  });
-
-  it("work after the steps of the downgrade", async () => {
-    const [create, ...onBoth] = downgradeSteps().ofPeers;
-    await a.type(create!);
-    copyKeyFile();
-    await typeOnBoth(onBoth);
-    await b.type(downgradeSteps().ofHost.at(-1)!);
-    await talk(a, b);
-    expect(await secrecyDiagnostics(a.daemon)).toMatchObject([{ code: "forward-secrecy-missing" }]);
-  });
+  await talk();
+  expect(await a.daemon.json("peer", "ls")).toMatchObject([{ Network: NETWORK, LocalId: "a", PeerId: "b", ForwardSecrecy: true }]);
 });

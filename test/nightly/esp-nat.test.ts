@@ -4,8 +4,6 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { ADDRESSES } from "../support/encryption/encrypted-hosts.ts";
-import { keysOf, type ShownAssociation } from "../support/encryption/key-forms.ts";
-import { espFields } from "../support/encryption/tshark-esp.ts";
 import { Lab } from "../support/hosts.ts";
 import { NAT_UNDERLAYS, type NatHosts, natHosts } from "../support/topologies/nat-hosts.ts";
 import { fieldsOf, LinkCapture } from "../support/traffic/link-capture.ts";
@@ -16,21 +14,14 @@ const PORT = 61001;
 const KEEPALIVE_MS = 20_000;
 const INNER = { sa: ADDRESSES.sa[0], sb: ADDRESSES.sb[0] };
 
-const VARIANTS = [
-  { family: "ipv4", keys: "seeded keys" },
-  { family: "ipv6", keys: "seeded keys" },
-  { family: "ipv4", keys: "handshakes" },
-  { family: "ipv6", keys: "handshakes" },
-] as const;
-
-describe.each(VARIANTS)("over $family, with $keys", ({ family, keys: keying }) => {
+describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
   const lab = new Lab();
   const { b: addressB, router, second } = NAT_UNDERLAYS[family];
   const ipSource = family === "ipv4" ? "ip.src" : "ipv6.src";
   let hosts: NatHosts;
 
   beforeAll(async () => {
-    hosts = await natHosts(lab, family, PORT, keying === "handshakes");
+    hosts = await natHosts(lab, family, PORT);
     await Promise.all([servers(lab, hosts.sa), servers(lab, hosts.sb)]);
   });
   afterEach(async () => {
@@ -66,7 +57,7 @@ describe.each(VARIANTS)("over $family, with $keys", ({ family, keys: keying }) =
     expect((await hosts.a.json("peer", "ls"))[0].Remote).toBe(at(addressB, 4500));
   });
 
-  async function readCaptures(): Promise<void> {
+  test("captures of it: the NAT's port, and --decrypt", async () => {
     const { b } = hosts;
     const files = { wire: join(b.stateDir, "wire.pcapng"), opened: join(b.stateDir, "opened.pcapng") };
     const captures = Object.entries(files).map(([name, file]) => {
@@ -77,19 +68,11 @@ describe.each(VARIANTS)("over $family, with $keys", ({ family, keys: keying }) =
     expect(await hosts.sa.pings(INNER.sb, 3, 0)).toEqual({ sent: 3, received: 3 });
     for (const capture of captures) await capture.end("SIGINT");
 
-    const seed = Buffer.from(hosts.seed, "base64");
-    const { Index: index } = (await b.json("cluster", "keys", "ls"))[0];
-    const keys = keysOf(seed, ["b", "a"], index, (await b.json("sa")) as ShownAssociation[]).map((one) => ({ ...one, esn: true }));
-    const rows = await espFields(files.wire, family, keys, "icmp", ["icmp.type", "frame.packet_flags_direction"]);
-    expect(rows.map((row) => row.join())).toEqual([1, 2, 3].flatMap(() => ["8,0x00000001", "0,0x00000002"]));
     const ends = await fieldsOf(files.wire, "esp", [ipSource, "udp.srcport", "udp.dstport"]);
     expect([...new Set(ends.map((row) => row.join()))].sort()).toEqual([`${router[1]},${PORT},4500`, `${addressB},4500,${PORT}`].sort());
     expect((await fieldsOf(files.opened, "icmp", ["icmp.type"])).map(([type]) => type)).toEqual(["8", "0", "8", "0", "8", "0"]);
     expect(await fieldsOf(files.opened, "esp", ["frame.number"])).toEqual([]);
-  }
-
-  // tshark needs the keys, which only a seed gives.
-  if (keying === "seeded keys") test("captures of it: the NAT's port, tshark with the keys, and --decrypt", readCaptures);
+  });
 
   test("nobody else moves the peer: not by a repeated datagram, a forged one, a keepalive, IKE or an unknown key", async () => {
     const before = await hosts.b.drops();

@@ -56,7 +56,6 @@ const withSeed = ({ transport }: Variant): PeerSecret => ({
   transport,
   localId: null,
   peerId: null,
-  handshake: "always",
 });
 
 const addPeer = (at: 0 | 1, variant: Variant): Promise<void> => keys[at].setPeer(OUTER[variant.family][1 - at]!, 4789, withSeed(variant));
@@ -155,14 +154,15 @@ describe("a pair", () => {
     expect(await pinging).toEqual({ sent: 300, received: 300 });
   });
 
-  // 1200 echo requests of 84 bytes, which are 98 as frames. The engine reports each limit when seven eighths are used.
+  // 1200 echo requests of 84 bytes, which are 98 as frames. The engine reports each limit when seven eighths are used. The
+  // rest lasts for more than a second, in which the handshake has to succeed.
   it.each([
     ["packets", { packetLimit: 1024 }, 1],
-    ["bytes", { byteLimit: 65_536 }, 1],
+    ["bytes", { byteLimit: 1024 * 98 }, 1],
   ])("changes keys before a limit of %s is reached", async (_, limits, least) => {
     await keyed(VARIANT, limits);
     const before = index(0);
-    expect(await pings(0, 1200, 0.003)).toEqual({ sent: 1200, received: 1200 });
+    expect(await pings(0, 1200, 0.01)).toEqual({ sent: 1200, received: 1200 });
     expect(index(0)).toBeGreaterThanOrEqual(before + least);
     for (const datapath of hosts.datapaths) {
       const { drops } = await datapath.stats();

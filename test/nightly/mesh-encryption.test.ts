@@ -1,13 +1,11 @@
-// The network `ingress` becomes encrypted while clients use it, when a host behind a NAT joins: with current hosts, and with released ones.
-// @needs release:9ff34374 release:3af883dc release:f6c00dad
+// The network `ingress` becomes encrypted while clients use it, when a host behind a NAT joins.
 
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { Daemon, eventually, WEFT } from "../support/daemon.ts";
+import { Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, startMember } from "../support/domains/door-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
 import { diagnosticsOn } from "../support/status.ts";
-import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join, onLink } from "../support/topologies/cluster-hosts.ts";
+import { addressOf, type ClusterHosts, clusterHosts, hostOnLink, join } from "../support/topologies/cluster-hosts.ts";
 import { LAPTOP_ADDRESS, Laptop } from "../support/topologies/laptops.ts";
 import { askBriefly, echo, PYTHON } from "../support/topologies/routed-host.ts";
 import { SERVER, TALKER } from "../support/traffic/echo-programs.ts";
@@ -87,54 +85,6 @@ it("keeps open connections, reaches the new host, and lets a host catch up that 
   expect(await fieldsOf(file, "vxlan && tcp", ["frame.number"])).toEqual([]);
   expect(await fieldsOf(file, "udp.port == 4500", ["frame.number"])).not.toEqual([]);
   for (const { host } of [a, b, c]) expect((await host.link("weft_ingress")).mtu).toBeLessThan(plainMtu);
-});
-
-it.each(["9ff34374", "3af883dc", "f6c00dad"] as const)("waits for the upgrade of a host with %s, and says so", async (commit) => {
-  let weft = earlierWeft(commit);
-  const cluster = await clusterHosts(lab, 1);
-  const [a] = cluster.daemons as [Daemon];
-  const old = await Daemon.start(lab, await hostOnLink(lab, cluster.link, 1, "old", [onLink(1)]), {
-    nodeName: "old",
-    get weft() {
-      return weft;
-    },
-  });
-  await join({ ...cluster, daemons: [a, old] });
-  const client = await hostOnLink(lab, cluster.link, 9, "client");
-  await plainService(a, old, client);
-  const laptop = await joinLaptop(cluster, a);
-  await a.must("service", "create", "--network", "front", "-p", "8002:80", "far");
-  await member(laptop, "far");
-  for (const command of ["service inspect far", "service ps far", "status"]) {
-    const { stdout, stderr } = await a.cli(command.split(" "));
-    expect((stdout + stderr).match(/can't reach members on laptop .*Upgrade Weft on old, and/g), command).toHaveLength(1);
-  }
-  expect(await isEncrypted(a)).toBe(false);
-  await answers(client, addressOf(0), 8000, "near");
-
-  await old.sigterm();
-  weft = WEFT;
-  await old.start();
-  for (const at of [0, 1]) await answers(client, addressOf(at), 8002, "far");
-  await answers(client, addressOf(0), 8000, "near");
-  expect((await a.cli(["service", "ps", "far"])).stderr).toBe("");
-});
-
-it.each(["9ff34374", "f6c00dad"] as const)("encrypts the network that a manager with %s has created", async (commit) => {
-  let weft = earlierWeft(commit);
-  const cluster = await clusterHosts(lab, 0);
-  const old = await Daemon.start(lab, await hostOnLink(lab, cluster.link, 0, "old"), {
-    nodeName: "old",
-    get weft() {
-      return weft;
-    },
-  });
-  await old.must("cluster", "init", "--advertise-address", addressOf(0));
-  await plainService(old, old, await hostOnLink(lab, cluster.link, 9, "client"));
-  await old.sigterm();
-  weft = WEFT;
-  await old.start();
-  await answers((await joinLaptop(cluster, old)).host, LAPTOP_ADDRESS, 8000, "near");
 });
 
 it("keeps front doors open, and lets a host behind a NAT pass on visitors", async () => {

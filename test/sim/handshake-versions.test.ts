@@ -1,14 +1,34 @@
-// Pairs of a cluster through upgrades and downgrades, with the real key service of version 0.6.0: when they change between seeded keys and
-// handshakes, and what never makes them.
+// Pairs of a cluster through an upgrade and back, with the real key service of the previous release. That derives its keys from the seed,
+// until a manager says that the peer makes handshakes, or the peer asks for one.
+//
+// @needs history
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import type { KeyedPeer } from "../../src/keys/key-service.ts";
+import { makeOnce } from "../../scripts/make-once.mjs";
+import { LATEST_RELEASE, requireCommit } from "../../scripts/tests/releases.mjs";
+import { ROOT } from "../../src/base/paths.ts";
+import type { PeerAbility } from "../../src/keys/key-service.ts";
 import { Keys } from "../../src/keys/service.ts";
-import { espChoiceKey } from "../../src/store/keys.ts";
-import { earlierVersion } from "../support/sim/earlier-hosts.ts";
-import { isHandshake } from "../support/sim/key-world.ts";
-import { Cluster, type Member, SHIFTS } from "../support/sim/relay-cluster.ts";
+import { FIRST_FORMAT, migrateHost } from "../../src/store/migrations/index.ts";
+import { sample } from "../support/sample.ts";
+import { Cluster, KEEPS, type Member, SHIFTS } from "../support/sim/relay-cluster.ts";
 
-const { Keys: ReleasedKeys } = await earlierVersion("0.6.0");
+const sources = await makeOnce(join(ROOT, "build", `sources-${LATEST_RELEASE}`), async (folder) => {
+  requireCommit(LATEST_RELEASE);
+  const extract = 'git -c safe.directory="$PWD" archive "$0" src wasm/shared | tar --extract --no-same-owner --directory "$1"';
+  execFileSync("sh", ["-c", extract, LATEST_RELEASE, folder], { cwd: ROOT });
+});
+const released: { readonly Keys: typeof Keys } = await import(join(sources, "src/keys/service.ts"));
+
+/** While there is a manager, it learns that its peers make handshakes. */
+const previousKeys = (hasManager: () => boolean): typeof Keys =>
+  class extends released.Keys {
+    override async setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void> {
+      const handshakes = new Map(hasManager() ? Array.from(abilities.keys(), (address) => [address, true]) : []);
+      await Reflect.apply(super.setAbilities, this, [abilities, handshakes]);
+    }
+  };
 
 async function install(cluster: Cluster, member: Member, version: typeof Keys): Promise<void> {
   member.host.crash();
@@ -17,111 +37,71 @@ async function install(cluster: Cluster, member: Member, version: typeof Keys): 
   await cluster.start(member);
 }
 
-/** Changes what a manager tells these hosts. */
-async function announce(cluster: Cluster, keying: Cluster["keying"], ...members: readonly Member[]): Promise<void> {
-  cluster.keying = keying;
-  for (const member of members) await cluster.tell(member);
+async function upgrade(cluster: Cluster, member: Member): Promise<void> {
+  const { host } = member;
+  host.crash();
+  host.copy = await host.store.list("");
+  const edits = [...migrateHost(new Map(host.copy.map(({ key, value }) => [key, value])), FIRST_FORMAT)];
+  await host.store.commit({
+    puts: edits.flatMap(([key, value]) => (value === undefined ? [] : { key, value })),
+    deletes: edits.flatMap(([key, value]) => (value === undefined ? key : [])),
+  });
+  await install(cluster, member, Keys);
 }
 
-const viewOf = (cluster: Cluster, from: Member, to: Member): KeyedPeer =>
-  from.host.keys!.peers().find(({ address }) => address === cluster.nameOf(to))!;
+const ORDERS = [
+  [0, 1, 2],
+  [0, 2, 1],
+  [1, 0, 2],
+  [1, 2, 0],
+  [2, 0, 1],
+  [2, 1, 0],
+];
 
-describe.each([
-  ["two servers", false, 2],
-  ["two laptops with a relay of 0.6.0", true, 4],
-])("%s", (_, isRelayed, withinS) => {
-  async function released(): Promise<{ cluster: Cluster; a: Member; b: Member }> {
-    const cluster = new Cluster(1, "seeds");
-    if (isRelayed) await cluster.server();
-    const add = (): Promise<Member> => (isRelayed ? cluster.laptop(SHIFTS) : cluster.server(false));
-    const a = await add();
-    const b = await add();
-    for (const member of cluster.members) await install(cluster, member, ReleasedKeys);
-    await cluster.meet();
-    await cluster.pass(10, [a, b]);
-    return { cluster, a, b };
-  }
+/** The first host relays. The number: within how many seconds all pairs work after a start. */
+const LAYOUTS: readonly [string, (cluster: Cluster) => Promise<unknown>, number][] = [
+  ["a server", (cluster) => cluster.server(false), 1],
+  ["a host behind NAT", (cluster) => cluster.laptop(KEEPS), 4],
+  ["a host that needs the relay", (cluster) => cluster.laptop(SHIFTS), 4],
+];
 
-  async function upgraded(): Promise<{ cluster: Cluster; a: Member; b: Member }> {
-    const { cluster, a, b } = await released();
-    for (const member of [a, b]) await install(cluster, member, Keys);
-    await announce(cluster, "handshakes", a, b);
-    await cluster.pass(20, [a, b]);
-    expect(viewOf(cluster, a, b)).toMatchObject({ hasForwardSecrecy: true, heard: true });
-    return { cluster, a, b };
-  }
+/** A host that goes back to derived keys needs a handshake from its peer, which first has to notice the silence and search for a path. */
+const DERIVING_S = 15;
 
-  it("keep seeded keys until both are upgraded, and change once one of them knows that", async () => {
-    const { cluster, a, b } = await released();
-    for (const member of [a, b]) {
-      await install(cluster, member, Keys);
-      expect(await cluster.talk(a, b, 10)).toBeLessThanOrEqual(withinS);
-      expect(viewOf(cluster, a, b).hasForwardSecrecy).toBe(false);
-    }
-    await announce(cluster, "unknown", a);
-    await announce(cluster, "handshakes", b);
-    await cluster.pass(1);
-    expect(await cluster.talk(a, b, 10)).toBeLessThanOrEqual(withinS);
-    expect([viewOf(cluster, a, b).hasForwardSecrecy, viewOf(cluster, b, a).hasForwardSecrecy]).toEqual([true, true]);
-    expect(cluster.world.violations).toEqual([]);
-  });
-
-  it.each([
-    ["its stored choice", false],
-    ["a damaged one", true],
-  ])("make handshakes after a restart without a manager, by %s", async (_, isDamaged) => {
-    const { cluster, a, b } = await upgraded();
-    await announce(cluster, "unknown", a, b);
-    if (isDamaged) await a.host.store.commit({ puts: [{ key: espChoiceKey(cluster.nameOf(b)), value: "garbage" }] });
-    await install(cluster, a, Keys);
-    expect(viewOf(cluster, a, b).hasForwardSecrecy).toBe(true);
-    expect(await cluster.talk(a, b, 10)).toBeLessThanOrEqual(withinS);
-  });
-
-  it.each(["handshakes", "unknown"] as const)("never fall back because of silence or seeded datagrams (rows: %s)", async (rows) => {
-    const { cluster, a, b } = await upgraded();
-    await announce(cluster, rows, a);
-    const before = a.host.received.length;
-    await install(cluster, b, ReleasedKeys);
-    await cluster.pass(120, [a, b]);
-    expect(viewOf(cluster, a, b).hasForwardSecrecy).toBe(true);
-    expect(a.host.received).toHaveLength(before);
-  });
-
-  it("don't fall back because of a row that a handshake has shown to be out of date", async () => {
-    const { cluster, a, b } = await upgraded();
-    await announce(cluster, "seeds", a, b);
-    await cluster.pass(5, [a, b]);
-    b.host.hang(0);
-    await cluster.pass(60, [a, b]);
-    expect([viewOf(cluster, a, b).hasForwardSecrecy, viewOf(cluster, b, a).hasForwardSecrecy]).toEqual([true, true]);
-  });
-
-  it("fall back after a downgrade, ignore replayed initiations, and change again after the next upgrade", async () => {
-    const { cluster, a, b } = await upgraded();
-    for (let turn = 0; turn < 3; turn++) {
-      await announce(cluster, "handshakes", a, b);
-      await b.host.keys!.rotate();
-      await cluster.pass(2, [a, b]);
-      await announce(cluster, "seeds", a);
-      await install(cluster, b, ReleasedKeys);
-      expect(await cluster.talk(a, b, 20)).toBeLessThanOrEqual(4 + withinS);
-      const recorded = [...cluster.world.recorded];
-      if (turn === 1) await install(cluster, a, Keys);
-      for (const sent of recorded) cluster.world.deliver(sent);
-      await cluster.world.exchange();
-      expect(recorded.some(isHandshake)).toBe(true);
-      expect(viewOf(cluster, a, b)).toMatchObject({ hasForwardSecrecy: false, hasFallenBack: true });
-      expect(await cluster.talk(a, b, 20)).toBeLessThanOrEqual(4 + withinS);
-
-      await announce(cluster, "unknown", a);
-      await cluster.pass(1);
-      await install(cluster, b, Keys);
-      await cluster.pass(10, [a, b]);
-      expect(viewOf(cluster, a, b)).toMatchObject({ hasForwardSecrecy: true, heard: true });
-      expect(viewOf(cluster, a, b).hasFallenBack).toBeUndefined();
-    }
-    expect(cluster.world.violations).toEqual([]);
-    for (const { host } of [a, b]) expect(new Set(host.received).size).toBe(host.received.length);
+describe.each(LAYOUTS)("a relay, and twice %s", (_, add, withinS) => {
+  describe.each(["always", "only before the upgrade", "never"] as const)("whose manager answers %s,", (manager) => {
+    it.each(sample(3, ORDERS))("talk after each upgrade of the hosts %i, %i and %i, and after each goes back", async (...order) => {
+      const cluster = new Cluster(1);
+      const { members, world } = cluster;
+      let hasManager = manager !== "never";
+      const previous = previousKeys(() => hasManager);
+      await cluster.server();
+      await add(cluster);
+      await add(cluster);
+      for (const member of members) await install(cluster, member, previous);
+      await cluster.meet();
+      const pairs = members.map((one, at) => [one, members[(at + 1) % members.length]!] as const);
+      await cluster.pass(10, ...pairs);
+      hasManager = manager === "always";
+      const expectTalk = async (story: string, mostS = withinS): Promise<void> => {
+        await world.exchange();
+        // The last second of each pair is one in which it works.
+        let seconds = 1;
+        for (const pair of pairs) seconds += (await cluster.talk(...pair, 20)) - 1;
+        expect(seconds, story).toBeLessThanOrEqual(mostS);
+        await cluster.pass(5, ...pairs);
+      };
+      for (const at of order) {
+        await upgrade(cluster, members[at]!);
+        await expectTalk(`after the upgrade of ${at}`);
+      }
+      for (const at of order) {
+        const member = members[at]!;
+        await member.host.restore(member.host.copy!);
+        await install(cluster, member, previous);
+        await expectTalk(`after ${at} went back`, manager === "never" ? DERIVING_S : withinS);
+      }
+      expect(world.violations).toEqual([]);
+    });
   });
 });

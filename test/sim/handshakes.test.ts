@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { random } from "../support/random.ts";
 import { sample } from "../support/sample.ts";
 import { HandshakePair, SEED } from "../support/sim/handshake-pair.ts";
-import { isHandshake, type Sent, SimHost, secretFor, World } from "../support/sim/key-world.ts";
+import { isHandshake, type Sent, SimHost, seedSecret, World } from "../support/sim/key-world.ts";
 
 const DAY_MS = 86_400_000;
 const STRANGER = "203.0.113.9";
@@ -292,9 +292,9 @@ it("lets a peer in whose SPI another peer has, and leaves that one alone", async
     // The same bytes at the same time give the same SPI.
     host.randomBytes = (count) => new Uint8Array(count).fill(7);
     await host.start();
-    await server.keys!.setPeer(host.address, 4789, secretFor("handshakes", SEED));
+    await server.keys!.setPeer(host.address, 4789, seedSecret(SEED));
     world.wire.splice(0);
-    await host.keys!.setPeer(server.address, 4789, secretFor("handshakes", SEED));
+    await host.keys!.setPeer(server.address, 4789, seedSecret(SEED));
     host.randomBytes = (count) => world.random.bytes(count);
     await world.exchange();
   }
@@ -311,7 +311,7 @@ it("lets a peer in whose SPI another peer has, and leaves that one alone", async
 
 it("refuses a peer with this host's own name", async () => {
   const { a } = await HandshakePair.begin();
-  const adding = a.keys!.setPeer("10.9.0.3", 4789, secretFor("handshakes", SEED, null, a.address));
+  const adding = a.keys!.setPeer("10.9.0.3", 4789, seedSecret(SEED, null, a.address));
   await expect(adding).rejects.toThrow("are both called 10.9.0.1");
   expect(a.keys!.hasPeer("10.9.0.3")).toBe(false);
 });

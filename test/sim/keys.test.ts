@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { espAddressKey } from "../../src/store/keys.ts";
 import { random } from "../support/random.ts";
-import { type Sent, SimHost, secretFor, World } from "../support/sim/key-world.ts";
+import { type Sent, SimHost, seedSecret, World } from "../support/sim/key-world.ts";
 
 const ADDRESSES = ["10.9.0.1", "10.9.0.2", "10.9.0.3"];
 const SEEDS = Array.from({ length: Math.ceil(Number(process.env.WEFT_SIMULATIONS ?? 4) / 4) }, (_, n) => n + 1);
@@ -13,7 +13,7 @@ async function meshed(seed: number): Promise<World> {
   const world = new World(random(seed));
   for (const address of ADDRESSES) await new SimHost(world, address).start();
   for (const host of world.hosts.values()) {
-    for (const peer of ADDRESSES) if (peer !== host.address) await host.keys!.setPeer(peer, 4789, secretFor("handshakes", SEED));
+    for (const peer of ADDRESSES) if (peer !== host.address) await host.keys!.setPeer(peer, 4789, seedSecret(SEED));
   }
   return world;
 }
@@ -147,7 +147,7 @@ describe("key services", () => {
     const world = new World(random(79));
     const idOf = (address: string): string => address.at(-1)!.repeat(32);
     const add = (host: SimHost, peer: string): Promise<void> =>
-      host.keys!.setPeer(peer, 4789, secretFor("handshakes", SEED, idOf(host.address), idOf(peer)));
+      host.keys!.setPeer(peer, 4789, seedSecret(SEED, idOf(host.address), idOf(peer)));
     for (const address of ADDRESSES) await new SimHost(world, address).start();
     const pairs = [...world.hosts.values()].flatMap((host) => ADDRESSES.flatMap((peer) => (peer === host.address ? [] : { host, peer })));
     for (const { host, peer } of pairs) await add(host, peer);
@@ -167,15 +167,15 @@ describe("key services", () => {
     const [host, other] = ADDRESSES.map((address) => new SimHost(world, address)) as [SimHost, SimHost];
     world.nat.set(other.address, { address: other.address, port: 61000 });
     for (const one of [host, other]) await one.start();
-    await host.keys!.setPeer(other.address, 4789, secretFor("handshakes", SEED));
-    await other.keys!.setPeer(host.address, 4789, secretFor("handshakes", SEED));
+    await host.keys!.setPeer(other.address, 4789, seedSecret(SEED));
+    await other.keys!.setPeer(host.address, 4789, seedSecret(SEED));
     for (let i = 0; i < 5; i++) await world.second();
     const stored = async (): Promise<string[]> => (await host.store.list("")).map(({ key }) => key);
     await host.keys!.forgetPeer(other.address);
     expect(await stored()).toContain(espAddressKey(other.address));
     await host.keys!.removePeer(other.address);
     await host.keys!.forgetPeer(other.address);
-    expect((await stored()).filter((key) => key.includes(other.address))).toEqual([]);
+    expect(await stored()).toEqual([]);
   });
 
   it.each([1, 2, 3, 4, 9])("talk again with a state directory from %i starts ago, and take nothing of those starts", async (starts) => {
@@ -429,9 +429,7 @@ describe("key services", () => {
       expect(entries.some(({ key }) => key.startsWith("secret/"))).toBe(true);
       shown.push(JSON.stringify(entries.filter(({ key }) => !key.startsWith("secret/"))));
       keys.push(...host.standing().map(({ key }) => key.subarray(0, 32)));
-      shown.push(
-        String(await host.keys!.setPeer(host.address, 4789, secretFor("handshakes", SEED.slice(0, 31))).catch((error: Error) => error)),
-      );
+      shown.push(String(await host.keys!.setPeer(host.address, 4789, seedSecret(SEED.slice(0, 31))).catch((error: Error) => error)));
     }
     const text = shown.join("\n");
     expect(text.length).toBeGreaterThan(5000);

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { roamingAddress } from "../../src/net/roaming-address.ts";
 import { random } from "../support/random.ts";
-import { KEYINGS, type Keying, type Sent, SimHost, secretFor, World } from "../support/sim/key-world.ts";
+import { type Sent, SimHost, seedSecret, World } from "../support/sim/key-world.ts";
 
 const OUTSIDE = "10.9.0.2";
 const NAT = "198.51.100.7";
@@ -15,7 +15,7 @@ interface Inside {
 }
 
 /** Hosts behind one NAT, and one outside. Each pair has its own seed. The first host is known by the NAT's address. */
-async function worldOf(count: number, keying: Keying): Promise<{ world: World; outside: SimHost; insides: Inside[] }> {
+async function worldOf(count: number): Promise<{ world: World; outside: SimHost; insides: Inside[] }> {
   const world = new World(random(7));
   const outside = new SimHost(world, OUTSIDE);
   await outside.start();
@@ -26,8 +26,8 @@ async function worldOf(count: number, keying: Keying): Promise<{ world: World; o
     await host.start();
     const called = i === 0 ? NAT : host.address;
     const seed = Uint8Array.from({ length: 32 }, (_, at) => at * 5 + i);
-    await outside.keys!.setPeer(called, 4789, secretFor(keying, seed, "outside", host.address));
-    await host.keys!.setPeer(OUTSIDE, 4789, secretFor(keying, seed, host.address, "outside"));
+    await outside.keys!.setPeer(called, 4789, seedSecret(seed, "outside", host.address));
+    await host.keys!.setPeer(OUTSIDE, 4789, seedSecret(seed, host.address, "outside"));
     insides.push({ host, called });
   }
   return { world, outside, insides };
@@ -45,9 +45,9 @@ async function expectTalk(world: World, outside: SimHost, { host, called }: Insi
   expect(world.violations).toEqual([]);
 }
 
-describe.each(KEYINGS)("key services with a NAT between, and keys from %s,", (keying) => {
+describe("key services with a NAT between", () => {
   it("find each other from inside, two hosts behind one address too, and again when both start anew", async () => {
-    const { world, outside, insides } = await worldOf(2, keying);
+    const { world, outside, insides } = await worldOf(2);
     for (const inside of insides) await expectTalk(world, outside, inside, 12);
     expect(insides.map(({ called }) => remoteOf(outside, called))).toEqual([
       { address: NAT, port: 61000 },
@@ -63,16 +63,16 @@ describe.each(KEYINGS)("key services with a NAT between, and keys from %s,", (ke
   });
 
   it("send nothing to a peer that has no address before it speaks, and afterwards to where it was last", async () => {
-    const { world, outside } = await worldOf(0, keying);
+    const { world, outside } = await worldOf(0);
     const host = new SimHost(world, "10.0.2.15");
     world.nat.set(host.address, { address: NAT, port: 61000 });
     const called = roamingAddress(3, 4);
     const seed = Uint8Array.from({ length: 32 }, (_, at) => at * 5);
-    await outside.keys!.setPeer(called, 4789, secretFor(keying, seed, "outside", "laptop"));
+    await outside.keys!.setPeer(called, 4789, seedSecret(seed, "outside", "laptop"));
     for (let second = 0; second < 30; second++) await world.second();
     expect([outside.send(called), world.recorded, remoteOf(outside, called)]).toEqual([false, [], null]);
     await host.start();
-    await host.keys!.setPeer(OUTSIDE, 4789, secretFor(keying, seed, "laptop", "outside"));
+    await host.keys!.setPeer(OUTSIDE, 4789, seedSecret(seed, "laptop", "outside"));
     await expectTalk(world, outside, { host, called }, 12);
     outside.crash();
     await outside.start();
@@ -81,7 +81,7 @@ describe.each(KEYINGS)("key services with a NAT between, and keys from %s,", (ke
   });
 
   it("find a peer that moved within a minute, though nobody speaks", async () => {
-    const { world, outside, insides } = await worldOf(1, keying);
+    const { world, outside, insides } = await worldOf(1);
     await expectTalk(world, outside, insides[0]!, 12);
     world.nat.set(insides[0]!.host.address, { address: "198.51.100.8", port: 62000 });
     await expectTalk(world, outside, insides[0]!, 61);
@@ -89,7 +89,7 @@ describe.each(KEYINGS)("key services with a NAT between, and keys from %s,", (ke
   });
 
   it("go to where it was last, when the one outside starts anew and nobody inside speaks", async () => {
-    const { world, outside, insides } = await worldOf(1, keying);
+    const { world, outside, insides } = await worldOf(1);
     await expectTalk(world, outside, insides[0]!, 12);
     outside.crash();
     await outside.start();
@@ -97,8 +97,8 @@ describe.each(KEYINGS)("key services with a NAT between, and keys from %s,", (ke
     await expectTalk(world, outside, insides[0]!, 3);
   });
 
-  it("are not moved by recordings; and not for long when all that was known is gone with the former life", async () => {
-    const { world, outside, insides } = await worldOf(1, keying);
+  it("are not moved by recordings, also after a restart", async () => {
+    const { world, outside, insides } = await worldOf(1);
     const [inside] = insides as [Inside];
     await expectTalk(world, outside, inside, 12);
     const recorded: Sent[] = world.recorded.filter(({ to }) => to === OUTSIDE).map((sent) => ({ ...sent, ...STRANGER }));
@@ -110,8 +110,7 @@ describe.each(KEYINGS)("key services with a NAT between, and keys from %s,", (ke
     await outside.start();
     for (const sent of recorded) outside.arrive(sent);
     await world.settle();
-    // With seeded keys it is used for now, but not stored, because the peer hasn't been heard since the start.
-    expect(remoteOf(outside, NAT)?.address).toBe(keying === "seeds" ? STRANGER.from : NAT);
+    expect(remoteOf(outside, NAT)?.address).toBe(NAT);
     expect(JSON.stringify(await outside.store.list("esp/"))).not.toContain(STRANGER.from);
     inside.host.send(OUTSIDE);
     await expectTalk(world, outside, inside, 12);
@@ -127,7 +126,7 @@ describe.each(KEYINGS)("key services with a NAT between, and keys from %s,", (ke
       [b, a],
     ] as const) {
       await host.start();
-      await host.keys!.setPeer(peer.address, 4789, secretFor(keying, seed));
+      await host.keys!.setPeer(peer.address, 4789, seedSecret(seed));
     }
     const inside = { host: a, called: a.address };
     await expectTalk(world, b, inside, 12);

@@ -2,13 +2,13 @@
 // what happens when relays and routers fail.
 import { describe, expect, it } from "vitest";
 import { sample } from "../support/sample.ts";
-import { isHandshake, KEYINGS } from "../support/sim/key-world.ts";
+import { isHandshake } from "../support/sim/key-world.ts";
 import { Cluster, KEEPS, LOOSE, type Member, OPEN, SHIFTS } from "../support/sim/relay-cluster.ts";
 import { type NatKind, SimRouter } from "../support/sim/sim-router.ts";
 
-describe.each(KEYINGS)("with keys from %s, two hosts behind NATs", (keying) => {
+describe("two hosts behind NATs", () => {
   it("talk by the server that both reach, as soon as it has heard them", async () => {
-    const cluster = new Cluster(1, keying);
+    const cluster = new Cluster(1);
     const server = await cluster.server();
     const [a, b] = [await cluster.laptop(SHIFTS), await cluster.laptop(SHIFTS)];
     await cluster.meet();
@@ -29,7 +29,7 @@ describe.each(KEYINGS)("with keys from %s, two hosts behind NATs", (keying) => {
     ["let known places in, and shift ports", KEEPS, SHIFTS, "relayed"],
     ["both shift ports", SHIFTS, SHIFTS, "relayed"],
   ] as const)("that %s, use the best path", async (_, first, second, kind) => {
-    const cluster = new Cluster(2, keying);
+    const cluster = new Cluster(2);
     await cluster.server();
     const [a, b] = [await cluster.laptop(first), await cluster.laptop(second)];
     await cluster.meet();
@@ -40,9 +40,9 @@ describe.each(KEYINGS)("with keys from %s, two hosts behind NATs", (keying) => {
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, a pair with a relay", (keying) => {
+describe("a pair with a relay", () => {
   async function relayed(...kinds: readonly [NatKind, NatKind]) {
-    const cluster = new Cluster(3, keying);
+    const cluster = new Cluster(3);
     const servers = [await cluster.server(), await cluster.server()] as const;
     const [a, b] = [await cluster.laptop(kinds[0]), await cluster.laptop(kinds[1])];
     await cluster.meet();
@@ -116,9 +116,9 @@ describe.each(KEYINGS)("with keys from %s, a pair with a relay", (keying) => {
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, a laptop and a server", (keying) => {
+describe("a laptop and a server", () => {
   it("go on at once when the laptop wakes up, though the server has looked for other paths meanwhile", async () => {
-    const cluster = new Cluster(6, keying);
+    const cluster = new Cluster(6);
     const [server, relay] = [await cluster.server(), await cluster.server()];
     const laptop = await cluster.laptop(KEEPS);
     await cluster.meet();
@@ -134,14 +134,14 @@ describe.each(KEYINGS)("with keys from %s, a laptop and a server", (keying) => {
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, a laptop that was cut off and has another address", (keying) => {
-  // It changes its tag after about 8, 18 and 38 s of silence.
+describe("a laptop that was cut off and has another address", () => {
+  // It changes its SPI after about 8, 18 and 38 s of silence.
   it.each([
     ["a server", 1, 10],
     ["a server", 2, 45],
     ["a laptop", 2, 45],
   ])("reaches %s again, with %i relays after %i s", async (whom, relays, seconds) => {
-    const cluster = new Cluster(6, keying);
+    const cluster = new Cluster(6);
     const { world, members } = cluster;
     for (let i = 0; i < relays; i++) await cluster.server();
     const other = whom === "a server" ? members[0]! : await cluster.laptop(KEEPS);
@@ -160,7 +160,7 @@ describe.each(KEYINGS)("with keys from %s, a laptop that was cut off and has ano
     ["answers", false],
     ["is silent", true],
   ])("can't be imitated with recorded datagrams while the real one %s", async (_, isSilent) => {
-    const cluster = new Cluster(6, keying);
+    const cluster = new Cluster(6);
     const { world } = cluster;
     const [server, laptop] = [await cluster.server(), await cluster.laptop(KEEPS)];
     await cluster.meet();
@@ -168,7 +168,7 @@ describe.each(KEYINGS)("with keys from %s, a laptop that was cut off and has ano
     const { outside } = world.routers.get(laptop.host.address)!;
     const recorded = world.recorded.filter(({ from }) => from === outside);
     world.cut(outside, server.host.address, world.nowMs + 10_000);
-    await cluster.pass(20, [server, laptop]); // its old tag is no longer in use
+    await cluster.pass(20, [server, laptop]); // its old SPI is no longer in use
     if (isSilent) world.cut(outside, server.host.address, Number.POSITIVE_INFINITY);
     const STRANGER = "203.0.113.9";
     for (let second = 0; second < 15; second++) {
@@ -177,17 +177,17 @@ describe.each(KEYINGS)("with keys from %s, a laptop that was cut off and has ano
     }
     // A replayed initiation gets a response, which is useless without the initiator's ephemeral key.
     const answers = world.recorded.filter((sent) => sent.to === STRANGER && !isHandshake(sent));
-    expect([answers.length > 0, answers.filter(({ payload }) => payload !== null)]).toEqual([isSilent && keying === "seeds", []]);
+    expect(answers).toEqual([]);
     expect(server.host.keys!.peers()[0]!.remote?.address).toBe(outside);
     expect(world.violations).toEqual([]);
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, a laptop on a busy machine", (keying) => {
+describe("a laptop on a busy machine", () => {
   const seeds = Array.from({ length: 6 * Number(process.env.WEFT_SIMULATIONS ?? 1) }, (_, n) => n + 1);
 
   it.each(sample(3, seeds))("reaches the servers again after reboots, hangs and new addresses (seed %i)", async (seed) => {
-    const cluster = new Cluster(1000 + seed, keying);
+    const cluster = new Cluster(1000 + seed);
     const { world, members } = cluster;
     const dice = world.random;
     const servers = [await cluster.server(), await cluster.server(dice.chance(0.3))];
@@ -248,9 +248,9 @@ describe.each(KEYINGS)("with keys from %s, a laptop on a busy machine", (keying)
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, a laptop and a relay without traffic", (keying) => {
+describe("a laptop and a relay without traffic", () => {
   it("soon keep one direct path, though their first datagrams were lost", async () => {
-    const cluster = new Cluster(7, keying);
+    const cluster = new Cluster(7);
     const servers = [await cluster.server(), await cluster.server()] as const;
     const laptop = await cluster.laptop(SHIFTS);
     const { outside } = cluster.world.routers.get(laptop.host.address)!;
@@ -268,9 +268,9 @@ describe.each(KEYINGS)("with keys from %s, a laptop and a relay without traffic"
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, two servers that don't reach each other", (keying) => {
+describe("two servers that don't reach each other", () => {
   it("talk by a third one in the middle, and directly when they can again", async () => {
-    const cluster = new Cluster(4, keying);
+    const cluster = new Cluster(4);
     const [a, middle, b] = [await cluster.server(false), await cluster.server(), await cluster.server(false)];
     cluster.world.cut(a.host.address, b.host.address, Number.POSITIVE_INFINITY);
     await cluster.meet();
@@ -286,7 +286,7 @@ describe.each(KEYINGS)("with keys from %s, two servers that don't reach each oth
   });
 
   it("have no path by hosts that don't relay, and say so", async () => {
-    const cluster = new Cluster(5, keying);
+    const cluster = new Cluster(5);
     const [a, , b] = [await cluster.server(false), await cluster.server(false), await cluster.server(false)];
     cluster.world.cut(a.host.address, b.host.address, Number.POSITIVE_INFINITY);
     await cluster.meet();
@@ -295,11 +295,11 @@ describe.each(KEYINGS)("with keys from %s, two servers that don't reach each oth
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, two servers with a stream in each direction", (keying) => {
+describe("two servers with a stream in each direction", () => {
   const STEP_MS = 100;
 
   async function pair(): Promise<[Cluster, Member, Member]> {
-    const cluster = new Cluster(6, keying);
+    const cluster = new Cluster(6);
     const [a, b] = [await cluster.server(), await cluster.server(false)];
     await cluster.meet();
     await cluster.pass(5, [a, b]);
@@ -347,9 +347,9 @@ describe.each(KEYINGS)("with keys from %s, two servers with a stream in each dir
   });
 });
 
-describe.each(KEYINGS)("with keys from %s, three servers that all relay", (keying) => {
+describe("three servers that all relay", () => {
   it("keep the path between two of them while the third one is dead", async () => {
-    const cluster = new Cluster(6, keying);
+    const cluster = new Cluster(6);
     const [dead, b, c] = [await cluster.server(), await cluster.server(), await cluster.server()];
     await cluster.meet();
     await cluster.pass(5, [dead, b], [dead, c], [b, c]);
@@ -400,9 +400,9 @@ async function injectFault(cluster: Cluster): Promise<void> {
 const SEEDS = Array.from({ length: Math.ceil(Number(process.env.WEFT_SIMULATIONS ?? 4) / 4) }, (_, n) => n + 1);
 const ROUNDS = SEEDS.length > 2 ? 3 : 1;
 
-describe.each(KEYINGS)("with keys from %s, hosts behind NATs and relays", (keying) => {
+describe("hosts behind NATs and relays", () => {
   it.each(SEEDS)("reach each other again, whatever has happened (seed %i)", { timeout: 120_000 }, async (seed) => {
-    const cluster = new Cluster(100 + seed, keying);
+    const cluster = new Cluster(100 + seed);
     const { world, members } = cluster;
     const dice = world.random;
     for (const isRelay of [true, true, false]) await cluster.server(isRelay);

@@ -1,13 +1,10 @@
 // Key services whose UDP is blocked and opened: when they move to TCP and back, and that they don't flap.
 import { describe, expect, it } from "vitest";
-import { streamAddress } from "../../src/net/stream-address.ts";
 import { sample } from "../support/sample.ts";
-import { earlierVersion } from "../support/sim/earlier-hosts.ts";
 import type { SimHost } from "../support/sim/key-world.ts";
 import { Cluster, KEEPS, type Member } from "../support/sim/relay-cluster.ts";
 import { LEASE_MS } from "../support/sim/sim-streams.ts";
 
-const { Keys: ReleasedKeys } = await earlierVersion("0.6.0");
 const MOVE_S = 10;
 
 interface Hosts {
@@ -19,7 +16,7 @@ interface Hosts {
 }
 
 async function hosts(seed = 1): Promise<Hosts> {
-  const cluster = new Cluster(seed, "handshakes");
+  const cluster = new Cluster(seed);
   cluster.hasTcpFallback = () => true;
   const manager = await cluster.server();
   const worker = await cluster.server(false);
@@ -137,19 +134,6 @@ describe("a host that has never had UDP, and only connects to the manager", () =
     for (const member of [manager, laptop]) member.host.crash();
     for (const member of [manager, laptop]) await cluster.start(member);
     expect(await cluster.talk(laptop, manager, 60)).toBeLessThanOrEqual(MOVE_S);
-  });
-
-  it("reaches a host of 0.6.0 if that has UDP to the manager", async () => {
-    const { cluster, worker, laptop } = await walledIn();
-    worker.host.crash();
-    worker.host.version = ReleasedKeys;
-    await worker.host.start();
-    cluster.hasTcpFallback = (member) => member !== worker;
-    await cluster.meet();
-    expect(await cluster.talk(laptop, worker, 60)).toBeLessThanOrEqual(20);
-    expect(JSON.stringify(await laptop.host.store.list("esp/pair/")), "0.6.0 reads these after a downgrade").not.toContain(
-      streamAddress(1).address,
-    );
   });
 });
 

@@ -4,7 +4,6 @@
 //   an encrypted routed network   hosts that have ranges, with all hosts, because each of them has routes to the ranges
 //   an encrypted ingress network  hosts that have members of its services, with all hosts, because clients may arrive at any
 //   a relay                       with each host that needs other keys
-import { PARTS } from "../../cluster/features.ts";
 import type { NodeId, NodeRow } from "../../cluster/rows.ts";
 import type { ClusterView } from "../../cluster/view.ts";
 import type { NetworkRecord } from "../../records/records.ts";
@@ -42,7 +41,7 @@ export function keyPartners(context: PairContext, cluster: ClusterView): readonl
   const self = cluster.node(cluster.self?.id ?? "");
   if (networks.length === 0) return [];
   const others = cluster.otherNodes();
-  if (self === undefined || [self, ...others].some(({ features }) => !features?.includes(PARTS))) return others;
+  if (self === undefined) return others;
   const partners = new Set<NodeId>();
   let needsRelays = false;
   for (const network of networks) {

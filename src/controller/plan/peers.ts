@@ -82,7 +82,7 @@ export function checkPeerKeys(
     }
     if (keyed !== undefined || network === null || !isEncrypted(context, network)) return;
     throw forbidden(
-      `network ${network.name} is encrypted, but peer ${address} has no keys: use --key-file FILE (created with \`weft cluster keys new --handshake\`, the same on both hosts), or --sa-file FILE for a peer without Weft`,
+      `network ${network.name} is encrypted, but peer ${address} has no keys: use --key-file FILE (created with \`weft cluster keys new\`, the same on both hosts), or --sa-file FILE for a peer without Weft`,
     );
   }
   if (keyed !== undefined)

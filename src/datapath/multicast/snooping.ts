@@ -4,7 +4,7 @@
 //   the first report or packet of a group ─> two queries ─> groups only go to their members ─> a query every two minutes
 //
 // So a network without multicast has no queries and costs nothing. Queries also go to other hosts, and the kernels of sandboxes answer
-// them. So earlier versions and other VXLAN devices needn't take part. A host leaves its query out if it has heard another one, unless a
+// them. So other VXLAN devices needn't take part. A host leaves its query out if it has heard another one, unless a
 // member hasn't answered that.
 //
 // A sandbox's firewall may drop queries. So the groups that a sandbox has joined and not left are remembered (joined.ts), and this host

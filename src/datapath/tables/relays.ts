@@ -30,7 +30,7 @@ export const RELAY_REGION: Region = { start: RELAYS, entryBytes: RELAY_LENGTH, i
 
 /** Datagrams of one session between two other hosts, which this host relays unchanged. */
 export interface RelayDeclaration {
-  /** The SPI without the ring's index: bits 29 and 30 are 0 (src/keys/seeded/derived-keys.ts draws an SPI). Unique on the host. */
+  /** The SPI without the key's index: bits 29 and 30 are 0 (src/keys/handshake/spis.ts draws an SPI). Unique on the host. */
   readonly spi: number;
   /**
    * The peers, by their VTEPs' addresses on this host. While either has no current association, nothing is relayed. A datagram must come

@@ -53,6 +53,8 @@ const KEEP_A_SITE_DOWN = [
   "egress-address-idle",
   "encryption-needed",
   "host-down",
+  "keys-await-upgrade",
+  "keys-equal-ids",
   "label-from-image",
   "member-unhealthy",
   "member-unreachable",

@@ -17,7 +17,7 @@ import type { Outgoing } from "../paths/paths.ts";
 import { Route } from "../paths/route.ts";
 import { BuiltAssociations, ownerOf, type Peer, type PeerEvent, type PeerHost } from "../peer.ts";
 import { RateLimit } from "../rate-limit.ts";
-import { fingerprint, seedClaims } from "../seeds.ts";
+import { fingerprint, hasEqualNames, seedClaims } from "../seeds.ts";
 import type { MessageClock } from "./message-clock.ts";
 import { PairSecrets } from "./pair-secrets.ts";
 import { Session, type SessionKeys } from "./session.ts";
@@ -53,6 +53,7 @@ export class HandshakePeer implements Peer {
   readonly #host: HandshakeHost;
   readonly #vxlanPort: number;
   readonly #secret: SeedSecret;
+  readonly #hasEqualNames: boolean;
   readonly #built: BuiltAssociations;
   readonly #route: Route;
   readonly #storedAddress: StoredAddress;
@@ -71,24 +72,23 @@ export class HandshakePeer implements Peer {
   /** When ESP takes the search's new path even without new keys. */
   #moveMs: number | null = null;
 
-  /** `remote`: where the peer is now. By default, where it was last heard. */
-  constructor(host: HandshakeHost, address: string, vxlanPort: number, secret: SeedSecret, remote: SocketAddress | null = null) {
+  constructor(host: HandshakeHost, address: string, vxlanPort: number, secret: SeedSecret) {
     this.address = address;
     this.#host = host;
     this.#vxlanPort = vxlanPort;
     this.#secret = secret;
     this.claims = seedClaims(secret, address, host.underlayAddresses);
+    this.#hasEqualNames = hasEqualNames(secret, address, host.underlayAddresses);
     this.#built = new BuiltAssociations(host.clock);
     this.#route = new Route(host, address, secret);
     this.#storedAddress = new StoredAddress(host, this.#route.home, fingerprint(secret.seed));
-    if (remote !== null) this.#route.moveTo(remote);
   }
 
   get view(): Peer["view"] {
     return {
       address: this.address,
       kind: "seed",
-      hasForwardSecrecy: true,
+      ...(this.#hasEqualNames && { obstacle: "equal-ids" }),
       transport: this.#secret.transport,
       vxlanPort: this.#vxlanPort,
       index: this.#confirmations,
@@ -162,10 +162,7 @@ export class HandshakePeer implements Peer {
     this.#route.search?.restart();
     await this.#whileStale(async () => {
       await this.#apply([]);
-      if (isFirst) {
-        const stored = await this.#storedAddress.read();
-        if (isSameRemote(this.#route.remote, this.#route.home)) this.#route.moveTo(stored);
-      }
+      if (isFirst) this.#route.moveTo(await this.#storedAddress.read());
       await datapath.expectHandshakes(this.address, secrets.peerSender);
       await datapath.awaitPeer(this.address, this.#secret.transport);
     });
@@ -242,15 +239,11 @@ export class HandshakePeer implements Peer {
 
   // ── events ──
 
-  async event(event: PeerEvent): Promise<boolean> {
-    if (event.kind === "unknown-spi") {
-      await this.#remind(sourceOf(event));
-      return false;
-    }
-    if (event.kind === "handshake") await this.#receive(event.message, sourceOf(event));
+  async event(event: PeerEvent): Promise<void> {
+    if (event.kind === "unknown-spi") await this.#remind(sourceOf(event));
+    else if (event.kind === "handshake") await this.#receive(event.message, sourceOf(event));
     else if (event.kind === "nearly-exhausted") await this.#exhausted(event.association);
     else await this.#arrived(event);
-    return true;
   }
 
   /** A peer that still sends under the keys from before this host's start hasn't got the initiation. */
@@ -278,7 +271,7 @@ export class HandshakePeer implements Peer {
     await this.#send(outcome.reply, source);
   }
 
-  /** Returns false if other keys, such as seeded ones, have the SPI. The datapath is unchanged, and the peer will choose another. */
+  /** Returns false if other keys, such as manual ones, have the SPI. The datapath is unchanged, and the peer will choose another. */
   async #declareNext(): Promise<boolean> {
     let isDeclared = true;
     await this.#whileStale(async () => {
@@ -350,7 +343,7 @@ export class HandshakePeer implements Peer {
     const nowMs = this.#nowMs();
     if (session.expire(nowMs)) await this.#declare();
     if (this.#isWorking) this.#probes.settle();
-    else if (this.#probes.takeTag(nowMs)) await this.#changeSpi();
+    else if (this.#probes.takeNewSpi(nowMs)) await this.#changeSpi();
     if (this.#needsKeys(nowMs)) session.initiate(nowMs);
     await this.#followPublic();
     await this.#seek();

@@ -93,10 +93,8 @@ export class TrafficLog {
 
 // ── probes ──
 
-const PROBE_FIRST_MS = 1000;
-const PROBE_LAST_MS = 10_000;
-const TAG_FIRST_MS = 5000;
-const TAG_LAST_MS = 3_600_000;
+const SPI_FIRST_MS = 5000;
+const SPI_LAST_MS = 3_600_000;
 /** One in this many keepalives is a dummy. */
 const KEEPALIVES_PER_DUMMY = 3;
 
@@ -114,39 +112,25 @@ function dueAfter(last: Due, nowMs: number, mostMs: number): Due {
 /**
  * When to send a peer something unprompted:
  *
- *   silent in this session    a dummy after 1 s, then at growing intervals of up to 10 s
- *   no path to it works       its next datagrams with another tag after 5 s, then at growing intervals of up to an hour
+ *   no path to it works       a handshake with another SPI after 5 s, then at growing intervals of up to an hour
  *   behind a NAT              a keepalive every 20 s (RFC 3948 section 4). Every third one is a dummy: the peer follows authentic
  *                             datagrams only, and so finds us again when the NAT has assigned another port
  */
 export class ProbeSchedule {
-  #probe: Due = { atMs: 0, waitMs: PROBE_FIRST_MS };
-  #tag: Due | null = null;
+  #newSpi: Due | null = null;
   #keepalive = { sentMs: 0, count: 0 };
 
-  /** Starts a session, in which the peer has not been active yet. */
-  restart(nowMs: number): void {
-    this.#probe = { atMs: nowMs + PROBE_FIRST_MS, waitMs: PROBE_FIRST_MS };
-  }
-
-  /** Reports whether a silent peer is due for a dummy, and if so schedules the next one. */
-  takeDummy(nowMs: number): boolean {
-    if (nowMs < this.#probe.atMs) return false;
-    this.#probe = dueAfter(this.#probe, nowMs, PROBE_LAST_MS);
-    return true;
-  }
-
-  /** Reports whether it is time for another tag, for a peer that no path reaches, and if so schedules the next one. */
-  takeTag(nowMs: number): boolean {
-    this.#tag ??= { atMs: nowMs + TAG_FIRST_MS, waitMs: TAG_FIRST_MS };
-    if (nowMs < this.#tag.atMs) return false;
-    this.#tag = dueAfter(this.#tag, nowMs, TAG_LAST_MS);
+  /** Reports whether it is time for another SPI, for a peer that no path reaches, and if so schedules the next one. */
+  takeNewSpi(nowMs: number): boolean {
+    this.#newSpi ??= { atMs: nowMs + SPI_FIRST_MS, waitMs: SPI_FIRST_MS };
+    if (nowMs < this.#newSpi.atMs) return false;
+    this.#newSpi = dueAfter(this.#newSpi, nowMs, SPI_LAST_MS);
     return true;
   }
 
   /** A path works, or is about to. */
   settle(): void {
-    this.#tag = null;
+    this.#newSpi = null;
   }
 
   /** Returns what to send to keep a NAT mapping alive, or null if nothing is due yet. */

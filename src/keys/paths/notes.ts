@@ -1,5 +1,5 @@
 // What hosts tell each other about their paths, inside ESP: a note is the payload of a dummy packet. The pair's keys prove who sent it, no
-// other port has to be open, and kernels and earlier versions drop it. gRPC would need a connection to a host that can't be reached.
+// other port has to be open, and kernels drop it. gRPC would need a connection to a host that can't be reached.
 //
 //   0    1      2     4        8
 //   ┌────┬──────┬─────┬────────┬──────────────────────────────────────────┐
@@ -30,7 +30,7 @@ export const REFUSALS = ["none", "off", "unknown-host", "taken", "full"] as cons
 export type Refusal = (typeof REFUSALS)[number];
 
 export type Note =
-  /** `spi`: without the ring's index, as the relay knows the session. `host`: an id of 32 hexadecimal digits. */
+  /** `spi`: without the key's index, as the relay knows the session. `host`: an id of 32 hexadecimal digits. */
   | { readonly kind: "register" | "coming"; readonly spi: number; readonly host: string }
   | { readonly kind: "registered"; readonly spi: number; readonly refusal: Refusal; readonly seen: SocketAddress }
   | { readonly kind: "ping"; readonly number: number }

@@ -17,7 +17,7 @@ export interface RouteHost {
 
 /** What peers that look for a path need to know about the others. */
 export interface PathHost {
-  /** Undefined: the peer doesn't understand notes, so traffic to it is only sent directly. */
+  /** Undefined: the peer isn't known as a host of the cluster, so traffic to it is only sent directly. */
   abilityOf(address: string): PeerAbility | undefined;
   /** The peers that relay and are active. */
   relays(): readonly RelayAddress[];
@@ -52,7 +52,7 @@ export interface PathPeer {
 export interface PathSeeker {
   /** The peer's id in the cluster. */
   readonly id: string;
-  /** The SPI that this host uses to send to the peer, without the ring's index. */
+  /** The SPI that this host uses to send to the peer, without the key's index. */
   readonly spi: number | null;
   registered(relay: string, refusal: Refusal): Promise<void>;
   /** Sends the peer a datagram now, and looks for a path, without waiting for the next tick. */

@@ -119,7 +119,7 @@ export class PathSearch {
     const { directory: host } = this.#host;
     const ability = host.abilityOf(this.peer.address);
     if (ability === undefined) {
-      this.restart(); // the host runs an earlier version
+      this.restart(); // the cluster's rows don't have the peer, or not yet
       return [];
     }
     const tests = this.#testTcp(nowMs, session, ability);
@@ -244,17 +244,6 @@ export class PathSearch {
   #noteSource(source: SocketAddress): void {
     if (isStreamAddress(source.address)) this.#isStreamHeard = true;
     else this.#source = source;
-  }
-
-  /**
-   * Pings the source of a datagram that was rejected as a possible replay. It may be the peer, if that changed its tag and its address
-   * during an outage. The ping makes it use our current key. Nothing is sent while the peer still answers at its old address.
-   */
-  challenge(source: SocketAddress): Outgoing[] {
-    const { directory } = this.#host;
-    const isSilent = directory.talkWith(this.peer.address).unheard >= UNHEARD_MAX;
-    if (!isSilent || source.port === 0 || directory.abilityOf(this.peer.address) === undefined) return [];
-    return [{ to: "peer", place: source, note: { kind: "ping", number: 0 } }];
   }
 
   /** Reports whether a relay sends from this place. If so, the peer uses that relay. */

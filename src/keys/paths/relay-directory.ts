@@ -1,7 +1,6 @@
-// What all searches for paths share: which peers are relays, at which address others see this host, and from whom it expects which SPI. It
-// passes notes between hosts and relays on to the peer that they are about, or to relaying.ts if this host is the relay.
+// What all searches for paths share: which peers are relays, and at which address others see this host. It passes notes between hosts and
+// relays on to the peer that they are about, or to relaying.ts if this host is the relay.
 
-import { RELAY_SPI_MASK } from "../../../wasm/shared/abi.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { isStreamAddress } from "../../net/stream-address.ts";
 import type { PeerAbility } from "../key-service.ts";
@@ -30,18 +29,12 @@ export interface RelayDirectoryOptions {
   readonly tell: (address: string, note: Note) => Promise<void>;
 }
 
-/** Sessions announced by relays. The oldest are forgotten. */
-const EXPECTED_MAX = 4096;
-/** What the SPIs of all keys of a session have in common. */
-export const withoutIndex = (spi: number): number => (spi & RELAY_SPI_MASK) >>> 0;
-
 export class RelayDirectory implements PathHost {
   readonly #options: RelayDirectoryOptions;
   #abilities: ReadonlyMap<string, PeerAbility> = new Map();
   #relaying: readonly string[] = [];
   /** Where each relay sees this host. */
   readonly #seen = new Map<string, SocketAddress>();
-  readonly #expected = new Map<number, string>();
   /** The relays that haven't answered the last request. */
   readonly #asked = new Set<string>();
   onChange: () => void = () => {};
@@ -121,24 +114,12 @@ export class RelayDirectory implements PathHost {
       if (!isStreamAddress(note.seen.address)) this.#seen.set(from.address, note.seen);
       for (const { seeker } of peers()) if (seeker?.spi === note.spi) return await seeker.registered(from.address, note.refusal);
     } else if (note.kind === "coming") {
-      for (const { address, seeker } of peers()) {
-        if (seeker?.id !== note.host) continue;
-        this.#expected.delete(note.spi);
-        this.#expected.set(note.spi, address);
-        if (this.#expected.size > EXPECTED_MAX) this.#expected.delete(this.#expected.keys().next().value!);
-        return await seeker.comesBy(from.address);
-      }
+      for (const { seeker } of peers()) if (seeker?.id === note.host) return await seeker.comesBy(from.address);
     }
-  }
-
-  /** The peer that sends with this SPI, as reported by a relay. */
-  expected(spi: number): string | undefined {
-    return this.#expected.get(withoutIndex(spi));
   }
 
   forget(address: string): void {
     this.#seen.delete(address);
     this.#asked.delete(address);
-    for (const [spi, one] of this.#expected) if (one === address) this.#expected.delete(spi);
   }
 }

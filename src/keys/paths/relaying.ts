@@ -3,7 +3,7 @@
 //   A ── note: register SPI s for C ──> here ── note: A comes with s ──> C
 //                                        └─ stored, then declared to the datapath, then answered
 //
-// It knows where both are from its own associations with them. The SPIs of a sender's session differ only in the ring's index, so new keys
+// It knows where both are from its own associations with them. The SPIs of a sender's session differ only in the key's index, so new keys
 // need no new registration.
 //
 // Traffic passes through one relay at most, so it can't loop. Where two would be needed, promote a host in the middle to manager: it

@@ -1,4 +1,4 @@
-// Where ESP for one peer is sent, whatever its keys are: to its address, to where its datagrams come from, or along a search's path.
+// Where ESP for one peer is sent: to its address, to where its datagrams come from, or along a search's path.
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { KeyedPeer, PeerPath, SeedSecret } from "../key-service.ts";
 import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, UNHEARD_DOUBTFUL, UNHEARD_MAX } from "./liveness.ts";
@@ -66,14 +66,13 @@ export class Route {
     return !isNowhere(this.#remote) && this.search?.isOfRelay(this.#remote) !== true ? this.#remote : null;
   }
 
-  /** Where to send after the peer's newest datagram has come from `source`. */
-  after(source: SocketAddress): SocketAddress {
-    return this.isUdp && this.search?.takesOver(source) !== true ? followed(this.#remote, source, this.roams) : this.#remote;
-  }
-
-  /** The same for a datagram that can't be a replay. While there is no other place, that is good enough even during a search. */
+  /**
+   * Where to send after a datagram that can't be a replay has come from `source`. While there is no other place, that is good enough even
+   * during a search.
+   */
   afterProof(source: SocketAddress): SocketAddress {
-    const place = this.after(source);
+    const isFollowed = this.isUdp && this.search?.takesOver(source) !== true;
+    const place = isFollowed ? followed(this.#remote, source, this.roams) : this.#remote;
     return this.isUdp && isNowhere(place) ? source : place;
   }
 

@@ -11,14 +11,14 @@ import { Lab } from "../hosts.ts";
 import { ADDRESSES, type EncryptedHosts, encryptedHosts, UNDERLAYS } from "./encrypted-hosts.ts";
 import { type Sight, UnderlayWatch } from "./underlay-watch.ts";
 
-/** `isBrief`: tests each event only once. `handshake`: the keys come from handshakes, and aren't seeded. */
-export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false, handshake = false } = {}): void {
+/** `isBrief`: tests each event only once. */
+export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false } = {}): void {
   const lab = new Lab();
   let all: EncryptedHosts;
   let watch: UnderlayWatch;
 
   beforeAll(async () => {
-    all = await encryptedHosts(lab, family, TRAPS, { handshake });
+    all = await encryptedHosts(lab, family, TRAPS);
     await understand();
     watch = await UnderlayWatch.start(lab, all);
   });
@@ -54,9 +54,9 @@ export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false
 
   test("rotations by hand, by either", async () => {
     for (const daemon of [all.a, all.b, all.a]) {
-      const before = await indexOf(daemon);
+      const [ofA, ofB] = [await indexOf(all.a), await indexOf(all.b)];
       await daemon.must("cluster", "keys", "rotate");
-      await eventually("both have new keys", async () => (await indexOf(all.a)) > before && (await indexOf(all.b)) > before);
+      await eventually("both have new keys", async () => (await indexOf(all.a)) > ofA && (await indexOf(all.b)) > ofB);
       expect(await reaches()).toBe(true);
     }
   });
@@ -98,7 +98,7 @@ export function closedScenario(family: keyof typeof UNDERLAYS, { isBrief = false
 
   test("another secret on one side", async () => {
     const other = join(all.b.stateDir, "other.key");
-    writeFileSync(other, await all.b.must("cluster", "keys", "new", ...(handshake ? ["--handshake"] : [])), { mode: 0o600 });
+    writeFileSync(other, await all.b.must("cluster", "keys", "new"), { mode: 0o600 });
     await addAgain(all.b, other);
     await expectSilence();
     await addAgain(all.b);

@@ -2,7 +2,7 @@
 // it. Sandboxes sa and pa on host a, sb and pb on host b, s for safe and p for plain: 10.51.0.<n> and fd51::<n>, 10.52.. and fd52...
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { HANDSHAKE_PREFIX } from "../../../src/api/key-file.ts";
+import { KEY_FILE_PREFIX } from "../../../src/api/key-file.ts";
 import type { EspTransport } from "../../../src/keys/key-service.ts";
 import { Daemon } from "../daemon.ts";
 import type { Host, Lab } from "../hosts.ts";
@@ -29,18 +29,12 @@ export interface EncryptedHosts {
   readonly seed: string;
 }
 
-export interface Keying {
-  /** Whether the key file is of the kind with forward secrecy. Default: the keys are seeded. */
-  readonly handshake?: boolean;
-  readonly transport?: EspTransport;
-}
-
 /** `args`: more arguments for both daemons. */
 export async function encryptedHosts(
   lab: Lab,
   family: keyof typeof UNDERLAYS,
   args: readonly string[] = [],
-  { handshake = false, transport }: Keying = {},
+  transport?: EspTransport,
 ): Promise<EncryptedHosts> {
   const underlay = UNDERLAYS[family];
   const length = family === "ipv4" ? 24 : 64;
@@ -50,7 +44,7 @@ export async function encryptedHosts(
     Daemon.start(lab, hostA, { underlayAddress: underlay[0], nodeName: "a", args }),
     Daemon.start(lab, hostB, { underlayAddress: underlay[1], nodeName: "b", args }),
   ]);
-  const line = await a.must("cluster", "keys", "new", ...(handshake ? ["--handshake"] : []));
+  const line = await a.must("cluster", "keys", "new");
   const keyFile = join(a.stateDir, "pair.key");
   writeFileSync(keyFile, `${line}\n`, { mode: 0o600 });
   const side = async (daemon: Daemon, peer: string, names: readonly (keyof typeof ADDRESSES)[]) => {
@@ -65,5 +59,5 @@ export async function encryptedHosts(
   await Promise.all([side(a, underlay[1], ["sa", "pa"]), side(b, underlay[0], ["sb", "pb"])]);
   const [sa, pa] = (await a.enterAll("sa", "pa")) as [Host, Host];
   const [sb, pb] = (await b.enterAll("sb", "pb")) as [Host, Host];
-  return { hostA, a, b, sandboxes: { sa, pa, sb, pb }, keyFile, seed: line.replace(HANDSHAKE_PREFIX, "") };
+  return { hostA, a, b, sandboxes: { sa, pa, sb, pb }, keyFile, seed: line.replace(KEY_FILE_PREFIX, "") };
 }

@@ -1,20 +1,20 @@
-// Searches state directories for keys that open captured ESP: those that the stored seeds give, and those that are stored themselves.
+// Searches state directories and texts for keys that open captured ESP: those that a stored seed gives, and those that are written down.
 // A key counts if node:crypto accepts a datagram's tag with it.
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { open } from "lmdb";
 import { senderIdOf } from "../../../src/datapath/handshakes/envelope.ts";
-import { decodeSpi, deriveKey, EPOCH_MODULUS, isSealedBy } from "../../../src/keys/seeded/derived-keys.ts";
+import { hkdf, lengthPrefixed } from "../../../src/keys/seeds.ts";
 import { PEER_SECRET_PREFIX } from "../../../src/store/keys.ts";
 import { LMDB_OPTIONS, STORE_FILE } from "../../../src/store/lmdb.ts";
 import { fieldsOf } from "../traffic/link-capture.ts";
+import { isSealedBy } from "./sealed.ts";
 
 const ALGORITHM = "aes-256-gcm";
 /** A key and its salt. */
 const MATERIAL_BYTES = 36;
-/** More rotations and starts than any test has. */
+/** More rotations than any test has. */
 const INDEXES = 32;
-const EPOCHS = 16;
 
 /** Returns one datagram for each SPI in a capture of ESP in UDP, without the handshakes. */
 export async function sealedIn(capture: string): Promise<Buffer[]> {
@@ -41,15 +41,13 @@ function seedsIn(stateDir: string): StoredSeed[] {
   }
 }
 
-/** Tries every index and epoch, and doesn't rely on what the SPI says about them. */
+/** Tries the keys that 0.7.0 derives from an old key file, for each rotation, and for the start that the datagram's SPI names. */
 function isDerived(datagram: Buffer, seed: Buffer, sender: string, receiver: string): boolean {
   const spi = datagram.readUInt32BE();
-  const named = decodeSpi(spi)?.epoch ?? 0;
-  for (const epoch of [named, named + EPOCH_MODULUS, ...Array(EPOCHS).keys()]) {
-    for (let index = 0; index < INDEXES; index++) {
-      const key = deriveKey(seed, { sender, receiver, index, epoch, spi, algorithm: ALGORITHM });
-      if (isSealedBy(datagram, ALGORITHM, key)) return true;
-    }
+  const epoch = (spi >>> 21) & 255;
+  for (let index = 0; index < INDEXES; index++) {
+    const info = lengthPrefixed([sender, receiver, String(index), String(epoch), String(spi), ALGORITHM]);
+    if (isSealedBy(datagram, hkdf(seed, Buffer.from("weft esp v1"), info, MATERIAL_BYTES))) return true;
   }
   return false;
 }
@@ -65,12 +63,14 @@ export function openedBySeed(datagrams: readonly Buffer[], stateDir: string, oth
   throw new Error(`${stateDir} and ${otherStateDir} have no seed in common`);
 }
 
-/** The bytes of a file, and those that its runs of base64 and of hexadecimal digits stand for, at each alignment. */
+/** The bytes of a file, and those that its runs of base64, hexadecimal digits and decimal numbers stand for, at each alignment. */
 function readingsOf(content: Buffer): Buffer[] {
   const text = content.toString("latin1");
   const base64 = (text.match(/[\w+/-]{48,}/g) ?? []).flatMap((run) => [0, 1, 2, 3].map((at) => Buffer.from(run.slice(at), "base64")));
   const hex = (text.match(/[0-9a-f]{72,}/gi) ?? []).flatMap((run) => [0, 1].map((at) => Buffer.from(run.slice(at), "hex")));
-  return [content, ...base64, ...hex];
+  const pairs = (text.match(/(?:[0-9a-f]{2}[ :]){35,}[0-9a-f]{2}/gi) ?? []).map((run) => Buffer.from(run.replace(/[ :]/g, ""), "hex"));
+  const numbers = (text.match(/(?:\d{1,3}(?:, ?|:)){35,}\d{1,3}/g) ?? []).map((run) => Buffer.from(run.split(/[,:]/).map(Number)));
+  return [content, ...base64, ...hex, ...pairs, ...numbers];
 }
 
 /** A random key has many different bytes, and not only printable ones. This leaves out text and free space. */
@@ -89,12 +89,16 @@ function usedBytesOf(path: string): Buffer {
 }
 
 /** Whole files are read, so this includes deleted records on the store's free pages. */
-function candidatesIn(stateDir: string): Buffer[] {
+function filesIn(stateDir: string): Buffer[] {
   const files = readdirSync(stateDir, { recursive: true, withFileTypes: true }).filter(
     (entry) => entry.isFile() && !entry.parentPath.endsWith("/netns") && !WITHOUT_RECORDS.includes(entry.name),
   );
+  return files.map((entry) => usedBytesOf(join(entry.parentPath, entry.name)));
+}
+
+function candidatesIn(contents: readonly Buffer[]): Buffer[] {
   const candidates = new Map<string, Buffer>();
-  for (const bytes of files.flatMap((entry) => readingsOf(usedBytesOf(join(entry.parentPath, entry.name))))) {
+  for (const bytes of contents.flatMap(readingsOf)) {
     for (let at = 0; at + MATERIAL_BYTES <= bytes.length; at++) {
       if (bytes.readUInt32BE(at) === 0) continue;
       const window = bytes.subarray(at, at + MATERIAL_BYTES);
@@ -104,8 +108,12 @@ function candidatesIn(stateDir: string): Buffer[] {
   return [...candidates.values()];
 }
 
-/** Returns the datagrams whose key is somewhere in the files of the state directories. */
-export function openedByStoredKey(datagrams: readonly Buffer[], stateDirs: readonly string[]): Buffer[] {
-  const candidates = stateDirs.flatMap(candidatesIn);
-  return datagrams.filter((datagram) => candidates.some((key) => isSealedBy(datagram, ALGORITHM, key)));
+/** Returns the datagrams whose key is somewhere in these contents. */
+export function openedByKeyIn(datagrams: readonly Buffer[], contents: readonly Buffer[]): Buffer[] {
+  const candidates = candidatesIn(contents);
+  return datagrams.filter((datagram) => candidates.some((key) => isSealedBy(datagram, key)));
 }
+
+/** The same for the files of the state directories. */
+export const openedByStoredKey = (datagrams: readonly Buffer[], stateDirs: readonly string[]): Buffer[] =>
+  openedByKeyIn(datagrams, stateDirs.flatMap(filesIn));

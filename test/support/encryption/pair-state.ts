@@ -19,10 +19,10 @@ export async function secrecyOf(daemon: Daemon): Promise<Record<string, boolean>
   return Object.fromEntries(pairs.map(({ Hostname, Address, ForwardSecrecy }) => [Hostname || Address, ForwardSecrecy]));
 }
 
-/** The notes and warnings of `weft status` about forward secrecy. */
-export async function secrecyDiagnostics(daemon: Daemon): Promise<Shown[]> {
+/** The notes and warnings of `weft status` about keys. */
+export async function keyDiagnostics(daemon: Daemon): Promise<Shown[]> {
   const { stdout } = await daemon.cli(["status", "--format", "json"]);
-  return fromStatus(stdout).filter(({ code }) => code.startsWith("forward-secrecy"));
+  return fromStatus(stdout).filter(({ code }) => code.startsWith("keys-"));
 }
 
 /** The SPI with which the daemon sends to its only peer. */

@@ -30,15 +30,14 @@ export class MemoryKeys implements KeyService {
   /** When their keys came into use. */
   since = "2026-01-31T12:00:00.000Z";
   heard = true;
+  /** Whether peers complete the handshake of a rotation. */
+  answers = true;
   traffic: PeerTraffic = { heardAt: null, sentSince: 0 };
 
   /** What the cluster reported about the peers. */
   abilities: ReadonlyMap<string, PeerAbility> = new Map();
-  handshakes: ReadonlyMap<string, boolean> = new Map();
   /** What this host relays. */
   pairs: readonly RelayedPair[] = [];
-  /** The peers that went back to derived keys. */
-  readonly #fallenBack = new Set<string>();
   readonly #inputs = new KeyedInputs<string>();
   readonly #paths = new Map<string, PeerPath>();
   readonly #listeners: (() => void)[] = [];
@@ -59,7 +58,6 @@ export class MemoryKeys implements KeyService {
   async removePeer(address: string): Promise<void> {
     this.#fail();
     this.stored.delete(address);
-    this.#fallenBack.delete(address);
     this.#inputs.changed(address);
   }
 
@@ -78,11 +76,9 @@ export class MemoryKeys implements KeyService {
       return {
         address,
         kind: secret.kind,
-        hasForwardSecrecy: secret.kind === "seed" && secret.handshake !== undefined,
-        ...(this.#fallenBack.has(address) ? { hasFallenBack: true as const } : {}),
         transport,
         vxlanPort,
-        index: secret.kind === "seed" ? 7 : null,
+        index: secret.kind === "seed" ? 7 + (this.answers ? this.rotations : 0) : null,
         since: this.since,
         heard: this.heard,
         ...this.traffic,
@@ -92,21 +88,8 @@ export class MemoryKeys implements KeyService {
     });
   }
 
-  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>, handshakes: ReadonlyMap<string, boolean>): Promise<void> {
-    this.handshakes = handshakes;
+  async setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void> {
     this.abilities = abilities;
-    for (const [address, makes] of handshakes) this.#negotiate(address, makes);
-  }
-
-  /** Unlike the real service, this falls back at once. */
-  #negotiate(address: string, handshakes: boolean): void {
-    const stored = this.stored.get(address);
-    if (stored?.secret.kind !== "seed") return;
-    const { handshake, ...seeded } = stored.secret;
-    if (handshake === "always" || handshakes === (handshake === "negotiated")) return;
-    this.stored.set(address, { ...stored, secret: handshakes ? { ...seeded, handshake: "negotiated" } : seeded });
-    if (handshakes) this.#fallenBack.delete(address);
-    else this.#fallenBack.add(address);
   }
 
   onPath(listener: () => void): void {

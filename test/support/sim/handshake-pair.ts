@@ -1,7 +1,7 @@
 // Two static peers that make handshakes, on a simulated network (key-world.ts).
 import { expect } from "vitest";
 import { random } from "../random.ts";
-import { isHandshake, type Sent, SimHost, secretFor, World } from "./key-world.ts";
+import { isHandshake, type Sent, SimHost, seedSecret, World } from "./key-world.ts";
 
 export const SEED = Uint8Array.from({ length: 32 }, (_, i) => i * 7 + 1);
 
@@ -23,7 +23,7 @@ export class HandshakePair {
     for (const host of pair.hosts) {
       host.rekeyS = 43_200;
       await host.start();
-      await host.keys!.setPeer(pair.otherThan(host).address, 4789, secretFor("handshakes", SEED));
+      await host.keys!.setPeer(pair.otherThan(host).address, 4789, seedSecret(SEED));
       host.copy = await host.store.list("");
     }
     return pair;

@@ -41,23 +41,12 @@ export interface Sent {
 
 export const isHandshake = ({ bytes }: Sent): boolean => senderIdOf(bytes) !== null;
 
-/** Where the keys of a pair come from. */
-export const KEYINGS = ["seeds", "handshakes"] as const;
-export type Keying = (typeof KEYINGS)[number];
-
 /** A store whose disk can fill up. */
 class FillableStore extends MemoryStore {
   isFull: () => boolean = () => false;
-  /** The keys whose last write has failed. */
-  readonly refused = new Set<string>();
 
   override async commit(transaction: Transaction): Promise<CommitResult> {
-    const keys = (transaction.puts ?? []).map(({ key }) => key);
-    if (keys.length > 0 && this.isFull()) {
-      for (const key of keys) this.refused.add(key);
-      throw new Error("no space left on device");
-    }
-    for (const key of keys) this.refused.delete(key);
+    if (transaction.puts?.length && this.isFull()) throw new Error("no space left on device");
     return await super.commit(transaction);
   }
 }
@@ -157,7 +146,7 @@ export class SimHost {
   readonly world: World;
   store = new FillableStore();
   keys: Keys | null = null;
-  /** The key service that the next start runs. It may be an earlier version's. */
+  /** The key service that the next start runs. It may be the previous release's. */
   version: typeof Keys = Keys;
   declareFails: () => boolean = () => false;
   /** Whether the worker dies while associations are declared to it. */
@@ -175,9 +164,7 @@ export class SimHost {
   /** Payloads received in all lives. */
   readonly received: string[] = [];
   /** Keys and sequence numbers used in all lives. */
-  #taken = new Set<string>();
-  /** Those of this life that were received while the store was behind. */
-  readonly #takenUnstored: string[] = [];
+  readonly #taken = new Set<string>();
   #owners = new Map<string, Map<string, Standing>>();
   /** What it relays for others, by owner. */
   readonly #relays = new Map<string, { readonly declared: RelayDeclaration; packets: bigint }>();
@@ -244,8 +231,6 @@ export class SimHost {
 
   /** kill -9: anything that isn't in the store is lost. */
   crash(): void {
-    // As after a restored backup, it may accept again what it has received with the keys that it couldn't store.
-    for (const name of this.#takenUnstored.splice(0)) if (this.store.refused.size > 0) this.#taken.delete(name);
     this.world.streams.close(this);
     this.keys = null;
     this.#hears = false;
@@ -281,11 +266,10 @@ export class SimHost {
     this.#listener({ kind: "lost" });
   }
 
-  /** Restores an old copy of the state directory. It also loses track of the numbers received since then. */
+  /** Restores an old copy of the state directory. */
   restore(entries: readonly { readonly key: string; readonly value: Json }[]): Promise<unknown> {
     this.crash();
     this.store = new FillableStore();
-    this.#taken = new Set();
     return this.store.commit({ puts: entries });
   }
 
@@ -329,23 +313,7 @@ export class SimHost {
     }
     this.#owners.set(owner, after);
     if (after.size > 0) this.#hears = true;
-    await this.#checkStored(owner, associations);
     if (this.diesDeclaring()) this.loseWorker();
-  }
-
-  /** An association may only be declared after its epoch was stored, and its index too unless the disk has refused that. */
-  async #checkStored(owner: string, associations: readonly AssociationDeclaration[]): Promise<void> {
-    const address = owner.slice(owner.indexOf("/") + 1);
-    const ring = (await this.store.get(`esp/pair/${address}`))?.value as { index: number } | undefined;
-    const epoch = Number((await this.store.get("esp/epoch"))?.value ?? 0);
-    for (const { id, direction } of associations) {
-      const [, said, index] = /\/(\d+)\.\d+\/(\d+)$/.exec(id) ?? [];
-      if (said === undefined) continue;
-      const isRefused = this.store.refused.has(`esp/pair/${address}`);
-      const most = isRefused ? Number.POSITIVE_INFINITY : (ring?.index ?? 0) + (direction === "in" ? 1 : 0);
-      if (Number(index) > most || (direction === "out" && Number(said) > epoch))
-        this.world.violations.push(`${this.address} declared ${id} before it was stored`);
-    }
   }
 
   /** Returns false if there is no association to send with. */
@@ -421,8 +389,7 @@ export class SimHost {
       const source = { sender: from, senderPort: fromPort };
       const admitted = this.#filter.admit(bytes, this.world.nowMs);
       if (admitted !== null) this.#listener({ kind: "handshake", peer: admitted.peer, message: admitted.message, ...source });
-      else if (this.version !== Keys || !isHandshake(sent))
-        this.#listener({ kind: "unknown-spi", spi, ...source, local: this.address, datagram: bytes });
+      else if (!isHandshake(sent)) this.#listener({ kind: "unknown-spi", spi, ...source, local: this.address, datagram: bytes });
       return;
     }
     const number = bytes.readBigUInt64BE(8);
@@ -435,7 +402,6 @@ export class SimHost {
     const name = `${found.key.toString("hex")} ${number}`;
     if (this.#taken.has(name)) this.world.violations.push(`${this.address} took number ${number} of ${found.declared.id} twice`);
     this.#taken.add(name);
-    if (this.store.refused.size > 0) this.#takenUnstored.push(name);
     if (payload !== null) this.received.push(payload);
     if (!found.told.has("first")) {
       found.told.add("first");
@@ -467,10 +433,4 @@ export const seedSecret = (seed: Uint8Array, localId: string | null = null, peer
   seed: new KeyMaterial(seed.slice()),
   localId,
   peerId,
-});
-
-/** The secret of a static peer. */
-export const secretFor = (keying: Keying, ...seedAndIds: Parameters<typeof seedSecret>): SeedSecret => ({
-  ...seedSecret(...seedAndIds),
-  ...(keying === "handshakes" && { handshake: "always" }),
 });

@@ -2,7 +2,7 @@
 import type { PeerAbility, PeerPath } from "../../../src/keys/key-service.ts";
 import { roamingAddress } from "../../../src/net/roaming-address.ts";
 import { random } from "../random.ts";
-import { type Keying, SimHost, seedSecret, World } from "./key-world.ts";
+import { SimHost, seedSecret, World } from "./key-world.ts";
 import { type NatKind, SimRouter } from "./sim-router.ts";
 
 export interface Member {
@@ -23,14 +23,10 @@ export class Cluster {
   readonly members: Member[] = [];
   readonly relays = new Set<Member>();
 
-  /** What the rows say about the members' versions. "unknown": no manager answers. */
-  keying: Keying | "unknown";
-
   /** The members that have the TCP fallback. */
   hasTcpFallback: (member: Member) => boolean = () => false;
 
-  constructor(seed: number, keying: Keying) {
-    this.keying = keying;
+  constructor(seed: number) {
     this.world = new World(random(seed));
   }
 
@@ -67,7 +63,7 @@ export class Cluster {
         const pair = [one.number, other.number].sort().join();
         const seed = Uint8Array.from({ length: 32 }, (_, i) => pair.charCodeAt(i % pair.length) + i);
         const secret = seedSecret(seed, idOf(one.number), idOf(other.number));
-        await one.host.keys!.setPeer(this.nameOf(other), 4789, this.keying === "seeds" ? secret : { ...secret, handshake: "negotiated" });
+        await one.host.keys!.setPeer(this.nameOf(other), 4789, secret);
       }
       await this.tell(one);
     }
@@ -81,15 +77,13 @@ export class Cluster {
 
   async tell(one: Member): Promise<void> {
     const abilities = new Map<string, PeerAbility>();
-    const handshakes = new Map<string, boolean>();
     for (const other of this.members.filter((member) => member !== one)) {
       const name = this.nameOf(other);
       const apart = one.isRoaming && other.isRoaming;
       const canStream = !apart && [one, other].every(this.hasTcpFallback);
       abilities.set(name, { apart, relays: this.relays.has(other), nearby: [], ...(canStream && { streamMember: other.number }) });
-      if (this.keying !== "unknown") handshakes.set(name, this.keying === "handshakes" && other.host.version === one.host.version);
     }
-    await one.host.keys!.setAbilities(abilities, handshakes);
+    await one.host.keys!.setAbilities(abilities);
   }
 
   pathOf(from: Member, to: Member): PeerPath {

@@ -50,16 +50,13 @@ export interface NatHosts {
   readonly hostB: Host;
   readonly sa: Host;
   readonly sb: Host;
-  /** Base64. */
-  readonly seed: string;
   /** Removes all bindings. From now on, `a` has this port, and this address or by default the router's first one. */
   bind(port: number, address?: string): Promise<void>;
   /** Sends datagrams to b's ESP port from an address that isn't the router's. */
   spoof(...datagrams: readonly Uint8Array[]): Promise<void>;
 }
 
-/** `handshake`: the keys come from handshakes, and aren't seeded. */
-export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, port: number, handshake = false): Promise<NatHosts> {
+export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, port: number): Promise<NatHosts> {
   const { a: addressA, b: addressB, router: gates, second, mallory } = NAT_UNDERLAYS[family];
   const length = family === "ipv4" ? 24 : 64;
   const [hostA, router, hostB, other] = (await Promise.all(["a", "r", "b", "m"].map((name) => lab.host(name)))) as [Host, Host, Host, Host];
@@ -86,7 +83,7 @@ export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, por
     Daemon.start(lab, hostA, { underlayAddress: addressA, nodeName: "a" }),
     Daemon.start(lab, hostB, { underlayAddress: addressB, nodeName: "b" }),
   ]);
-  const seed = await a.must("cluster", "keys", "new", ...(handshake ? ["--handshake"] : []));
+  const seed = await a.must("cluster", "keys", "new");
   const keyFile = join(a.stateDir, "pair.key");
   writeFileSync(keyFile, `${seed}\n`, { mode: 0o600 });
   const side = async (daemon: Daemon, ids: readonly string[], peer: string, name: "sa" | "sb"): Promise<Host> => {
@@ -102,5 +99,5 @@ export async function natHosts(lab: Lab, family: keyof typeof NAT_UNDERLAYS, por
     const input = datagrams.map((one) => `${Buffer.from(one).toString("hex")}\n`).join("");
     await other.must(["/usr/bin/python3", "-c", SEND, mallory[1], addressB], { input });
   };
-  return { a, b, hostB, sa, sb, seed, bind, spoof };
+  return { a, b, hostB, sa, sb, bind, spoof };
 }

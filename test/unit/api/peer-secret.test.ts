@@ -45,7 +45,7 @@ describe("a seed", () => {
 
   it.each([
     ["too short", { key: SEED.slice(0, 40) }, /contains 30 bytes in base64, but a seed has 32 to 1024/],
-    ["no base64", { key: `${SEED}!` }, /isn't one line of base64, .*: create one with `weft cluster keys new --handshake/],
+    ["no base64", { key: `${SEED}!` }, /isn't one line of base64, .*: create one with `weft cluster keys new > FILE/],
     ["two lines", { key: `${SEED}\n${SEED}` }, /isn't one line of base64/],
     ["all the same", { key: Buffer.alloc(32, 7).toString("base64") }, /aren't random/],
     ["with associations", { key: SEED, sa: both() }, /use either --key-file or --sa-file/],
@@ -57,7 +57,7 @@ describe("a seed", () => {
   });
 });
 
-describe("a key file for handshakes", () => {
+describe("a key file with the prefix", () => {
   const FILE = `weft2:${SEED}`;
 
   it.each([
@@ -67,13 +67,14 @@ describe("a key file for handshakes", () => {
   ])("is read %s", (_, keyFile) => {
     const secret = peerSecret(request({ keyFile }));
     if (secret?.kind !== "seed") throw new Error("no seed");
-    expect(secret.handshake).toBe("always");
+    expect(secret.isFromOldFile).toBeUndefined();
     expect(Buffer.from(secret.seed.copy()).toString("base64")).toBe(SEED);
     expect(keyFile.every((byte) => byte === 0)).toBe(true);
   });
 
-  it("differs from the old kind, which may still have equal names", () => {
-    expect(peerSecret(request({ key: SEED, localId: "a", peerId: "a" }))).not.toHaveProperty("handshake");
+  it("means the same as the old kind, except that the peer of that may be too old for it", () => {
+    expect(peerSecret(request({ key: SEED }))).toMatchObject({ kind: "seed", isFromOldFile: true });
+    expect(refusal({ key: SEED, localId: "a", peerId: "a" })).toMatch(/--local-id and --peer-id are both "a"/);
   });
 
   it.each([

@@ -317,7 +317,7 @@ describe("weft cluster", () => {
   });
 
   it("keeps `cluster keys`", async () => {
-    expect(Buffer.from((await weft("cluster keys new")).stdout, "base64")).toHaveLength(32);
+    expect((await weft("cluster keys new")).stdout).toMatch(/^weft2:/);
   });
 });
 

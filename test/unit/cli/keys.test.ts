@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { AssociationView } from "../../../src/keys/key-service.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
-import { expectRemedy } from "../../support/diagnostics.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
@@ -38,7 +37,7 @@ describe("peer add", () => {
     expect(secret).toMatchObject({ transport: "raw", localId: "a", peerId: "b" });
     const listed = await weft(["peer", "ls"]);
     expect(listed.stdout).toMatch(
-      /^ADDRESS {4}PORT {2}NETWORK {2}ENCRYPTION {2}CREATED +PFS\n192\.0\.2\.2 {2}4789 {2}\* {8}key, raw +\S+ +no\n/,
+      /^ADDRESS {4}PORT {2}NETWORK {2}ENCRYPTION {2}CREATED +PFS\n192\.0\.2\.2 {2}4789 {2}\* {8}key, raw +\S+ +yes\n/,
     );
     const [document] = JSON.parse((await weft(["peer", "ls", "--format", "json"])).stdout);
     expect(document).toMatchObject({ Address: "192.0.2.2", Encryption: "key", Transport: "raw", LeftOutOf: [] });
@@ -91,14 +90,11 @@ describe("cluster keys", () => {
   it("new prints another seed each time, and needs no daemon", async () => {
     const first = await cli(["cluster", "keys", "new"], { socketPath: "/nowhere.sock" });
     const second = await cli(["cluster", "keys", "new"], { socketPath: "/nowhere.sock" });
-    expect(first.code).toBe(0);
-    expect(first.stdout).toMatch(/^[A-Za-z0-9+/]{43}=\n$/);
-    expect(Buffer.from(first.stdout, "base64")).toHaveLength(32);
+    expect(first).toMatchObject({ code: 0, stdout: expect.stringMatching(/^weft2:[A-Za-z0-9+/]{43}=\n$/), stderr: "" });
     expect(first.stdout).not.toBe(second.stdout);
-    expect(first.stderr).toMatch(/^weft: this kind of key file gives no forward secrecy: use `weft cluster keys new --handshake`, .*\n$/);
   });
 
-  it("new --handshake prints a file that gives a peer forward secrecy, which both lists show", async () => {
+  it("new accepts --handshake, and its file gives a peer forward secrecy, which both lists show", async () => {
     const made = await cli(["cluster", "keys", "new", "--handshake"], { socketPath: "/nowhere.sock" });
     expect(made).toMatchObject({ code: 0, stdout: expect.stringMatching(/^weft2:[A-Za-z0-9+/]{43}=\n$/), stderr: "" });
     await weft(["peer", "add", "--key-file", keyFile(0o600, made.stdout), "192.0.2.2"]);
@@ -123,16 +119,16 @@ describe("cluster keys", () => {
     expect(await weft(["cluster", "keys", "rotate"])).toMatchObject({ code: 0, stdout: "1 pair has a new key\n" });
     expect(api.keys.rotations).toBe(1);
     expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(
-      /^PEER .*ENCRYPTION .*PFS .*TRANSPORT .*INDEX .*KEY SINCE .*HEARD\n192\.0\.2\.2 +key +no +udp +7 .* ago +yes\n$/,
+      /^PEER .*ENCRYPTION .*PFS .*TRANSPORT .*INDEX .*KEY SINCE .*HEARD\n192\.0\.2\.2 +key +yes +udp +8 .* ago +yes\n$/,
     );
     const [document] = JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout);
     expect(document).toEqual({
       Address: "192.0.2.2",
       Hostname: "",
       Encryption: "key",
-      ForwardSecrecy: false,
+      ForwardSecrecy: true,
       Transport: "udp",
-      Index: 7,
+      Index: 8,
       Since: "2026-01-31T12:00:00.000Z",
       Heard: true,
       Remote: "192.0.2.2:4500",
@@ -143,23 +139,8 @@ describe("cluster keys", () => {
   });
 });
 
-describe("a static peer without forward secrecy", () => {
-  it("has a note until its key file is replaced", async () => {
-    await weft(["peer", "add", "--key-file", keyFile(), "192.0.2.2"]);
-    const note = await expectRemedy(
-      "forward-secrecy-missing",
-      () => api.controller.notes(),
-      async ({ steps }) => {
-        const [create, ...others] = steps.map(({ text }) => text.split(" ").slice(1));
-        const path = keyFile(0o600, (await weft(create!)).stdout);
-        for (const words of others) expect(await weft(words.map((word) => (word === "FILE" ? path : word)))).toMatchObject({ code: 0 });
-      },
-    );
-    expect(note.text).toBe("encrypted traffic with peer 192.0.2.2 has no forward secrecy, because the key file was of the old kind");
-    expect(api.keys.peers()).toMatchObject([{ hasForwardSecrecy: true }]);
-  });
-
-  it("has none with --sa-file, for which there is no remedy", async () => {
+describe("a static peer with --sa-file", () => {
+  it("has no forward secrecy, and no note, because there is no remedy", async () => {
     const association = { algorithm: "aes-128-gcm", salt: "cafebabe", esn: true };
     const file = { out: { ...association, spi: 0x1001, key: "01".repeat(16) }, in: { ...association, spi: 0x2002, key: "02".repeat(16) } };
     await weft(["peer", "add", "--sa-file", keyFile(0o600, JSON.stringify(file)), "192.0.2.2"]);
@@ -176,8 +157,9 @@ describe("a peer that has keys and was not heard", () => {
     api.keys.heard = false;
     const silent = await weft(["cluster", "keys", "ls"]);
     expect(silent).toMatchObject({ code: 0, stdout: expect.stringMatching(/^192\.0\.2\.2 .* no$/m) });
-    expect(silent.stderr).toMatch(/^weft: peer 192\.0\.2\.2 has sent nothing .*`weft peer add --key-file FILE` .* UDP port 4500 .*\n$/);
-    expect(silent.stderr).toContain("one made with --handshake doesn't work with one made without");
+    expect(silent.stderr).toMatch(
+      /^weft: peer 192\.0\.2\.2 hasn't completed a handshake .*`weft peer add --key-file FILE` .* UDP port 4500 .*\n$/,
+    );
     api.keys.heard = true;
     expect((await weft(["cluster", "keys", "ls"])).stderr).toBe("");
   });
@@ -188,7 +170,9 @@ describe("a peer that has keys and was not heard", () => {
     await api.keys.setPeer("192.0.2.2", 4789, secret);
     api.keys.heard = false;
     const { stderr } = await weft(["cluster", "keys", "ls"]);
-    expect(stderr).toMatch(/^weft: host db-1 \(192\.0\.2\.2\) has sent nothing .*: check that its daemon is running, .*4500 .*\n$/);
+    expect(stderr).toMatch(
+      /^weft: host db-1 \(192\.0\.2\.2\) hasn't completed a handshake .*: check that its daemon is running, .*4500 .*\n$/,
+    );
     expect(JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout)).toMatchObject([{ Hostname: "db-1" }]);
     api.keys.since = new Date().toISOString();
     expect((await weft(["cluster", "keys", "ls"])).stderr).toBe("");
@@ -196,7 +180,7 @@ describe("a peer that has keys and was not heard", () => {
 });
 
 describe("a host that is heard, but receives nothing", () => {
-  const secret = { kind: "seed", seed: undefined as never, transport: "udp", localId: null, peerId: null, handshake: "always" } as const;
+  const secret = { kind: "seed", seed: undefined as never, transport: "udp", localId: null, peerId: null } as const;
   const minutesAgo = (minutes: number): string => new Date(Date.now() - minutes * 60_000).toISOString();
 
   beforeEach(async () => {
@@ -208,6 +192,7 @@ describe("a host that is heard, but receives nothing", () => {
   });
 
   it("is named by cluster keys rotate, with the port", async () => {
+    api.keys.answers = false;
     const { stderr } = await weft(["cluster", "keys", "rotate"]);
     expect(stderr).toMatch(/no answer from db-1, .* UDP port 4500 is open in both directions .*`weft status` on both hosts/);
   });
@@ -240,7 +225,7 @@ describe("a peer that was heard, and is silent", () => {
     const { stdout, stderr } = await weft(["cluster", "keys", "ls"]);
     expect(stdout).toMatch(/ yes, 5 minutes ago\n$/);
     expect(stderr).toMatch(
-      /^weft: peer 192\.0\.2\.2 was last heard 5 minutes ago, and 12 packets to it since .* same key file, of the same kind, .* UDP port 4500 is open .*\n$/,
+      /^weft: peer 192\.0\.2\.2 was last heard 5 minutes ago, and 12 packets to it since .* same key file, .* UDP port 4500 is open .*\n$/,
     );
   });
 
@@ -249,6 +234,7 @@ describe("a peer that was heard, and is silent", () => {
     [300, 1],
   ])("is not where it spoke %i s ago and %i packets went out", async (secondsAgo, sentSince) => {
     await api.keys.setPeer("192.0.2.2", 4789, secret);
+    api.keys.since = heardAt(600);
     api.keys.traffic = { heardAt: heardAt(secondsAgo), sentSince };
     expect((await weft(["cluster", "keys", "ls"])).stderr).toBe("");
   });

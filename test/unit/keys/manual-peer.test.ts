@@ -4,7 +4,8 @@ import { KeyMaterial } from "../../../src/datapath/key-material.ts";
 import type { ManualAssociation, ManualSecret } from "../../../src/keys/key-service.ts";
 import { BLOCK } from "../../../src/keys/manual-peer.ts";
 import { random } from "../../support/random.ts";
-import { SimHost, seedSecret, World } from "../../support/sim/key-world.ts";
+import { HandshakePair } from "../../support/sim/handshake-pair.ts";
+import { SimHost, World } from "../../support/sim/key-world.ts";
 
 const PEER = "10.9.0.2";
 
@@ -45,9 +46,8 @@ describe("a peer keyed by hand", () => {
     const marks = ({ declared }: ReturnType<typeof one>): boolean => declared.marksChecksums;
     const host = await keyedHost();
     expect(host.standing().map(marks)).toEqual([false, false]);
-    await host.keys!.removePeer(PEER);
-    await host.keys!.setPeer(PEER, 4789, seedSecret(new Uint8Array(32).fill(1)));
-    expect(new Set(host.standing().map(marks))).toEqual(new Set([true]));
+    const { a } = await HandshakePair.working();
+    expect(new Set(a.standing().map(marks))).toEqual(new Set([true]));
   });
 
   it("goes on behind all numbers that may have been used: after a crash, a lost worker, and when removed and added again", async () => {

@@ -2,7 +2,6 @@
 // other's public one, so keys needn't be distributed, and no third host can read the traffic of two others.
 
 import { pause, systemTimers } from "../../../base/clock.ts";
-import { HANDSHAKE, RELAY } from "../../../cluster/features.ts";
 import { holderOf } from "../../../cluster/node-places.ts";
 import type { NodeRow } from "../../../cluster/rows.ts";
 import { callAddresses, canCall, isAtOwnAddresses } from "../../../cluster/sites.ts";
@@ -33,18 +32,7 @@ function hostsByAddress(context: Context, cluster: ClusterView): Map<string, Nod
   return hosts;
 }
 
-const listsHandshake = (node: NodeRow | undefined): boolean => node?.features?.includes(HANDSHAKE) === true;
-
-/** Undefined: it is unknown. Without a manager, the peer's row may be from before its upgrade, so that doesn't prove that it can't. */
-function makesHandshakes(cluster: ClusterView, node: NodeRow): boolean | undefined {
-  if (!listsHandshake(node)) return cluster.isConnected ? false : undefined;
-  return listsHandshake(cluster.node(cluster.self?.id ?? "")) ? true : undefined;
-}
-
-/**
- * Tells the key service which hosts relay traffic, where hosts may be near, and which make handshakes. Hosts whose versions don't know
- * relays get no ability.
- */
+/** Tells the key service which hosts relay traffic, and where hosts may be near. */
 export async function followAbilities(context: Context, cluster: ClusterView): Promise<void> {
   const { keys } = context;
   if (keys === undefined || context.state.clusterPeers.size === 0) return;
@@ -53,14 +41,7 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
   // Many laptops have the same private address, so it is only meaningful to hosts on the same link.
   const isNear = (text: string): boolean =>
     !attached.addresses.includes(text) && attached.subnets.some((subnet) => containsAddress(subnet, parseAddress(text)));
-  const hosts = hostsByAddress(context, cluster);
-  const handshakes = new Map<string, boolean>();
-  for (const [address, node] of hosts) {
-    const makes = makesHandshakes(cluster, node);
-    if (makes !== undefined) handshakes.set(address, makes);
-  }
-  const able = [...hosts].filter(([, { features }]) => features?.includes(RELAY));
-  const abilities = able.map(([address, node]): [string, PeerAbility] => {
+  const abilities = [...hostsByAddress(context, cluster)].map(([address, node]): [string, PeerAbility] => {
     const isOfPair = (one: { readonly address: string }): boolean => isIpv6(one.address) === isIpv6(address);
     const calls = callAddresses(node, self).filter((one) => isOfPair(one) && one.address !== address);
     const isCalled = self === undefined ? node.isRoaming : !isAtOwnAddresses(node, self) && callAddresses(self, node).some(isOfPair);
@@ -71,7 +52,7 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
     const canStream = self !== undefined && [self, node].every(hasTcpFallback) && (canCall(self, node) || canCall(node, self));
     return [address, { apart, relays: node.relays ?? false, nearby, ...places, ...(canStream && { streamMember: node.number }) }];
   });
-  await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities), handshakes));
+  await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities)));
 }
 
 /** Keys stay for this long after their last use, because the next sandbox often follows soon. */
@@ -123,7 +104,7 @@ export class PairKeys {
     if (address !== null) this.#departed.set(address, node.exchangeKey);
   }
 
-  /** Call this after `follow`. A pair's place in its ring of keys outlasts the keys, but short-lived hosts never come back. */
+  /** Call this after `follow`. A peer's last address outlasts its keys, but short-lived hosts never come back. */
   async forgetDeparted(): Promise<void> {
     const context = this.#context;
     for (const [address, exchangeKey] of [...this.#departed]) {
@@ -164,8 +145,7 @@ export class PairKeys {
     for (const [address, node] of hosts) {
       const seed = new KeyMaterial(cluster.pairSeed(node));
       const names = { localId: cluster.self!.id, peerId: node.id };
-      const seeded: SeedSecret = { kind: "seed", seed, transport: "udp", ...names };
-      const secret: SeedSecret = makesHandshakes(cluster, node) ? { ...seeded, handshake: "negotiated" } : seeded;
+      const secret: SeedSecret = { kind: "seed", seed, transport: "udp", ...names };
       const isSet = await attempt(context, `setting the keys of ${node.name}`, () =>
         context.keys!.setPeer(address, node.vxlanPort, secret),
       );
@@ -183,7 +163,7 @@ export class PairKeys {
     return added;
   }
 
-  /** A host learns a peer's session from the peer's first datagram, and drops that datagram. A greeting keeps sandboxes from losing one. */
+  /** A partner that has no seed yet drops the first handshake. Greetings repeat it sooner than the key service would. */
   async #greet(addresses: readonly string[]): Promise<void> {
     let silent = addresses;
     for (const ms of GREETINGS_MS) {

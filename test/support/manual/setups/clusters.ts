@@ -11,7 +11,7 @@ a$ echo '{ "underlayAddresses": ["192.0.2.1"] }' > /etc/weft/weft.json; systemct
 b$ echo '{ "underlayAddresses": ["192.0.2.2"] }' > /etc/weft/weft.json; systemctl restart weft
 `;
 
-const KEYS = "a$ weft cluster keys new --handshake > pair.key\n";
+const KEYS = "a$ weft cluster keys new > pair.key\n";
 
 const docker: Action = onEach((machine) => machine.installDocker());
 

@@ -563,7 +563,7 @@ describe("checks of peers", () => {
   it("keys: finds peers that aren't heard, and gives new ones a minute", async () => {
     const silent = { address: PEER, encryption: "key", heard: false, heardAt: "", espTransport: "udp", sentSince: "9" };
     expect(await found("keys of peers", on({}, { keyed: [silent] }))).toEqual([
-      expect.stringMatching(/^problem: peer 192.0.2.2 has sent nothing with/),
+      expect.stringMatching(/^problem: peer 192.0.2.2 hasn't completed a handshake yet/),
     ]);
     expect(await found("keys of peers", on({}, { keyed: [silent], startedAt: "2026-05-01T11:59:50Z" }))).toEqual([
       expect.stringMatching(/^note: /),

@@ -210,13 +210,6 @@ describe("keys", () => {
     await cluster.settle();
     expect(pairs()).toEqual(["234", "134", "12", "12"]);
   });
-
-  it("exist for all pairs as long as one host has an earlier version", async () => {
-    d!.host.features = FEATURES.filter(({ name }) => name !== PARTS);
-    cluster.hosts[3] = await cluster.finish(startControlled(d!.host, countingBytes(), undefined, false, d));
-    await cluster.settle();
-    expect(pairs()).toEqual(["234", "134", "124", "123"]);
-  });
 });
 
 describe("a manager", () => {
