@@ -146,8 +146,8 @@ INLINE int may_overtake(const struct key *key) {
 }
 
 /**
- * Reports whether the program on an uplink must leave VXLAN to another daemon. This version replaces the program, but an earlier one that
- * starts after a downgrade doesn't know of it.
+ * Reports whether the program on an uplink must leave VXLAN to another process that has taken the port. The next daemon replaces the
+ * program, but other software doesn't know of it.
  */
 INLINE int has_successor(struct __sk_buff *skb, const struct verdict *verdict) {
   volatile struct presence *daemon = own_presence();

@@ -161,7 +161,7 @@ describe.each(BUILDS.flatMap((build) => ([4, 6] as const).map((family) => [build
       return next;
     };
     for (const one of [engine, restored()]) expect([WEB, ROUTER].map((master) => reaches(one, master, answer))).toEqual([false, true]);
-    // Earlier versions saved no MAC.
+    // A connection that began in audit mode has no MAC.
     for (let at = 0; at < records.length; at += abi.CONNECTION_RECORD_LENGTH) records.fill(0, at + abi.CONNECTION_ASKED, at + 56);
     expect(reaches(restored(), ROUTER, answer)).toBe(true);
   });

@@ -8,7 +8,7 @@
 //
 // The port says which sandbox has sent a frame, whatever addresses the frame has. Callers are known by their addresses. For a sandbox with
 // rules about callers, these are checked in each packet against what the control plane knows (sender), because a neighbour can guess the
-// ports of a connection. So packets carry nothing extra, and hosts with earlier versions can be peers.
+// ports of a connection. So packets carry nothing extra, and a kernel's VXLAN device can be a peer.
 //
 // Connections that are open when the rules change are judged again (revise). A sandbox that gets its first rules may exchange datagrams
 // that were never judged. The first one that is seen may then be an answer, which mustn't count as opening a connection: its ports tell

@@ -4,7 +4,7 @@
 // nothing of what is here, and a forged source makes no error go to somebody else.
 //
 // The error comes once a connection has been refused for a while. This host learns a new sandbox's address before its labels and its
-// service, so the rules may admit it in a moment. Hosts of earlier versions don't say when that is so.
+// service, so the rules may admit it in a moment. Nothing says when that is so.
 //
 // These errors have their own limit, because all other hosts share the underlay's port, whose errors lb needs.
 //

@@ -35,7 +35,7 @@ export function isTrue(packet: Packet, low: u64, high: u64): bool {
   return place === null || (<u32>place.flags & FDB_FLAG_STATIC) == 0;
 }
 
-/** Reports whether the sender may answer for the address. `asked`: the MAC to which the question went; 0: an earlier version saved none. */
+/** Reports whether the sender may answer for the address. `asked`: the MAC to which the question went; 0: the engine hasn't noted one. */
 export function mayAnswer(packet: Packet, low: u64, high: u64, asked: u64): bool {
   if (isFrom(packet, asked)) return true;
   const owner = neighbors.find(domainOf(packet), low, high);

@@ -635,7 +635,7 @@ export const RELAY_RECEIVER = 16;
 export const RELAY_PACKETS = 32; // u64 each
 export const RELAY_BYTES = 40;
 export const RELAY_SPI = 48; // u32
-/** The bits of an SPI that all keys of one session have in common (src/keys/seeded/derived-keys.ts draws an SPI). */
+/** The bits of an SPI that all keys of one session have in common (src/keys/handshake/spis.ts draws an SPI). */
 export const RELAY_SPI_MASK = 0x9fffffff;
 
 // ── Events for the control plane, in ESP_EVENTS ──────────────────────────────────────────────────────────────────────
@@ -655,7 +655,7 @@ export const ESP_EVENT_SPI = 8; // u32
 export const ESP_EVENT_BYTES = 12; // u32
 export const ESP_EVENT_SENDER = 16; // 16 B
 export const ESP_EVENT_LOCAL = 32; // 16 B
-/** A datagram with an unknown SPI. The control plane may be able to derive its key. */
+/** A datagram with an unknown SPI. Its sender may still use the keys from before this host's start. */
 export const ESP_EVENT_UNKNOWN_SPI = 1;
 /** The first authentic datagram of an inbound association with SA_FLAG_NOTIFY. */
 export const ESP_EVENT_FIRST_USE = 2;

@@ -1,6 +1,5 @@
 // Which VTEPs accept whole frames (offload/whole). Everybody else drops them, so a VTEP has to say so itself: it may be a kernel's VXLAN
-// device, or an earlier version of Weft, and may be replaced by either at any time. The cluster's rows can't say it, because they don't
-// have static peers.
+// device, or be replaced by one at any time. The cluster's rows can't say it, because they don't have static peers.
 //
 //   this host   ── question ──>   VTEP       while super-frames are sent there: each second, or each ten if there are no answers
 //               <── answer ────              for the next two seconds, whole frames are sent

@@ -6,7 +6,7 @@
 //   this host ── question, to the second port ──> VTEP: its firewall, a rule that adds the cookie (src/nat/second-port.ts), its engine
 //             <── the question's number XOR the cookie, to the first port ──
 //
-// So an earlier version, another product, and a host behind a firewall that blocks the port get everything on the first one. Datagrams to
+// So a portable host, another product, and a host behind a firewall that blocks the port get everything on the first one. Datagrams to
 // the second port carry the cookie, which shows that the firewall has let a question of their sender in.
 //
 // The kernel returns each flow to the engine once a second. That is when questions are sent, so idle hosts send none.

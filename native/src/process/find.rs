@@ -1,5 +1,5 @@
 // Finds the processes of sandboxes. A process belongs to the sandbox that its environment names, else to that of its mark (mark.rs), else
-// to that of its parent. The parent matters below sudo, which resets both, and for programs that an earlier version started without a mark.
+// to that of its parent. The parent matters below sudo, which resets both.
 //
 // The daemon asks at each removal of a sandbox, and a host may have thousands of processes. So this is a few system calls for each, on a
 // thread of its own.
