@@ -91,7 +91,7 @@ export class SimulatedCluster {
     const log = { debug() {}, info() {}, warn: fail, error: fail };
     /** @type {import("../src/cluster/manager/manager.ts").ManagerOptions} */
     const options = {
-      ...{ store, clock: time, timers: time, randomBytes, hashSecret: idOf },
+      ...{ store, clock: time, timers: time, randomBytes, hashSecret: idOf, version: "0.8.0" },
       log: /** @type {import("../src/base/log.ts").Logger} */ (/** @type {unknown} */ (log)),
       issue: async (_, node) => ({ certificate: `certificate of ${node}`, fingerprint: idOf(node) }),
       managerSecrets: () => ({ authorityKey: "key of the authority" }),

@@ -8,8 +8,8 @@ import { load } from "./absent-host.mjs";
 
 /** @type {typeof import("../src/cluster/rows.ts")} */
 const { addressKey, endpointKey, networkKey, nodeKey, readNetwork } = await load("cluster/rows.js");
-/** @type {typeof import("../src/cluster/features.ts")} */
-const { FEATURES, namesOf } = await load("cluster/features.js");
+/** @type {typeof import("../src/cluster/protocol-number.ts")} */
+const { PROTOCOL_WORDS } = await load("cluster/protocol-number.js");
 /** @type {typeof import("../src/store/store.ts")} */
 const { Watchers } = await load("store/store.js");
 
@@ -42,7 +42,7 @@ export const networkIdOf = (number) => idOf(`network ${networkOf(number)}`);
 /** Returns what a host tells the manager when it follows. @param {number} number */
 export const factsOf = (number) => ({
   ...{ name: `host-${number}`, addresses: [dotted(0xac100000 + number)], vxlanPort: 4789, clusterPort: 7946, version: "0.3.0" },
-  ...{ attached: ["172.16.0.0/12"], mtuBytes: 1500, authority: idOf("authority"), features: namesOf(FEATURES) },
+  ...{ attached: ["172.16.0.0/12"], mtuBytes: 1500, authority: idOf("authority"), features: [...PROTOCOL_WORDS] },
 });
 
 /** Returns what a host tells the manager when it joins. @param {number} number */

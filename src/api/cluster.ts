@@ -1,6 +1,6 @@
 // ClusterService over the cluster of this host.
 
-import { invalidArgument, WeftError } from "../base/errors.ts";
+import { invalidArgument } from "../base/errors.ts";
 import { render } from "../base/phrase.ts";
 import type { ClusterAdmin, ClusterAuthority, ClusterStatus, NodeView, TokenRequest } from "../cluster/admin.ts";
 import { admittedTo, mayDeploy } from "../cluster/deploy.ts";
@@ -129,7 +129,6 @@ export const clusterStatusMessage = (status: ClusterStatus): ClusterStatusRespon
   warnings: status.warnings.map(({ phrase }) => render(phrase)),
   notes: status.notes.map(({ phrase }) => render(phrase)),
   managerAddresses: [...status.managerAddresses],
-  needs: status.needs.map((need) => ({ ...need, users: [...need.users] })),
 });
 
 const authorityMessage = ({ waiting, former, ...authority }: ClusterAuthority): ClusterAuthorityResponse => ({
@@ -232,15 +231,11 @@ export function clusterHandlers(
       const existed = ifMissing && (await hasFounded(cluster, request));
       const usual = { role: "worker", ttlS: DAY_S, uses: null } as const;
       const token = existed ? (await cluster.createToken(usual)).token : await cluster.init(request);
-      const forServers = await cluster.createToken({ ...usual, deploy: true }).catch((error: Error) => {
-        // A manager of an earlier version serves the cluster, and lets all hosts deploy.
-        if (error instanceof WeftError && error.code === "FORBIDDEN") return null;
-        throw error;
-      });
+      const forServers = await cluster.createToken({ ...usual, deploy: true });
       const founded = status();
       const advice = advertiseAddress === "" && !existed ? choiceAdvice(founded.managerAddresses ?? [], cluster.otherAddresses()) : [];
       const warnings = [...(founded.warnings ?? []), ...advice];
-      return { status: { ...founded, warnings }, token, deployToken: forServers?.token ?? "", existed };
+      return { status: { ...founded, warnings }, token, deployToken: forServers.token, existed };
     },
     async Join({ token, managers, roaming: isRoaming, ifMissing, ...advertising }) {
       if (managers.length === 0) throw invalidArgument("no manager address: specify at least one, such as 192.0.2.1:7946");

@@ -16,7 +16,6 @@ export const clusterDocument = (status: ClusterStatusResponse__Output) => ({
   CurrentAt: status.currentAt,
   Warnings: status.warnings,
   Notes: status.notes,
-  Needs: status.needs.map(({ feature, what, users }) => ({ Feature: feature, What: what, Users: users })),
 });
 
 const ALONE = "alone: `weft cluster init` creates a cluster, `weft cluster join` joins one";

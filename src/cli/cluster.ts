@@ -209,10 +209,6 @@ function statusLines(status: ClusterStatusResponse__Output, nowMs: number): [str
     ["cluster", status.clusterId],
     ["node", status.nodeId],
     ["revision", status.revision],
-    ...status.needs.map(({ feature, what, users }): [string, string] => [
-      "needs",
-      `${feature}: remove ${users.join(", ") || what} before downgrading a host`,
-    ]),
     ...status.notes.map((note): [string, string] => ["note", note]),
     ...warnings,
   ];

@@ -30,16 +30,6 @@ export interface ClusterStatus {
   readonly notes: readonly Diagnostic[];
   /** "192.0.2.1:7946" */
   readonly managerAddresses: readonly string[];
-  readonly needs: readonly ClusterNeed[];
-}
-
-/** Something that every host must support. */
-export interface ClusterNeed {
-  readonly feature: string;
-  /** What needs it in general: "networks with driver routed". */
-  readonly what: string;
-  /** What needs it here: "network pods". */
-  readonly users: readonly string[];
 }
 
 export interface UpdatedNode {

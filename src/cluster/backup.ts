@@ -1,19 +1,23 @@
 // A backup of a cluster: one document with all its rows and the key of its authority, without which the cluster can't be recreated. A
 // manager restores from it what the cluster has lost, and a host outside a cluster recreates the whole cluster (joining.ts).
+
 import { z } from "zod";
 import { forbidden, invalidArgument, WeftError } from "../base/errors.ts";
+import { refusePrivateWildcards } from "../previous-release/cluster.ts";
 import { CLAIM_PREFIX, projectIn } from "../projects/records.ts";
 import { readBy } from "../records/read.ts";
+import { FORMAT } from "../store/migrations/index.ts";
 import type { Json, Store } from "../store/store.ts";
 import type { Restored } from "./admin.ts";
 import type { Agent } from "./member/agent.ts";
 import { listOf } from "./member/store-role.ts";
 import type { ManagerLink } from "./protocol.ts";
+import { PROTOCOL } from "./protocol-number.ts";
 import { Replica } from "./replica.ts";
 
-const FORMAT = 1;
 const backup = z.object({
   kind: z.literal("weft-cluster-backup"),
+  /** What a version has to read to restore it: see src/store/migrations. */
   format: z.int(),
   madeAt: z.string(),
   /** The name of the host. */
@@ -32,8 +36,10 @@ export async function makeBackup(agent: Agent, rows: Store, nowIso: string): Pro
   const { authorityKey } = membership.secrets;
   if (authorityKey === null)
     throw forbidden("this host is a worker, which only has part of the cluster state: run the command on a manager");
+  // Until the upgrade is finished, the rows suit the previous release too.
+  const format = replica.protocol >= PROTOCOL ? FORMAT : replica.format;
   const made: Backup = {
-    ...{ kind: "weft-cluster-backup", format: FORMAT, madeAt: nowIso, madeBy: node?.name ?? membership.self.name },
+    ...{ kind: "weft-cluster-backup", format, madeAt: nowIso, madeBy: node?.name ?? membership.self.name },
     ...{ store: replica.store, authorityKey, rows: Object.fromEntries([...(await listOf(rows))].sort(([a], [b]) => (a < b ? -1 : 1))) },
   };
   return Buffer.from(`${JSON.stringify(made, null, 1)}\n`);
@@ -50,7 +56,7 @@ export function readBackup(document: Buffer): Backup {
     );
   }
   if (read.format > FORMAT)
-    throw invalidArgument(`the backup has format ${read.format}, but this version only reads ${FORMAT}: update Weft`);
+    throw invalidArgument(`the backup has format ${read.format}, but this version only reads up to ${FORMAT}: upgrade Weft`);
   return read;
 }
 
@@ -83,7 +89,11 @@ export async function bringBack(
   const restored: Record<"networks" | "services", string[]> = { networks: [], services: [] };
   for (const network of networks.values()) {
     if (current.networks.has(network.id)) continue;
-    restored.networks.push(...(await create("network", network.name, (link) => link.createNetwork(network))));
+    const request = async (link: ManagerLink): Promise<void> => {
+      refusePrivateWildcards(network, current);
+      await link.createNetwork(network);
+    };
+    restored.networks.push(...(await create("network", network.name, request)));
   }
   for (const after of services.values()) {
     if (current.services.has(after.service.id)) continue;

@@ -71,10 +71,10 @@ export class Cluster implements ClusterView, ClusterAdmin {
   /** Why the stored membership can't be used; null: it can, or there is none. */
   #damage: Phrase | null = null;
   /**
-   * Whether that is because this version of Weft lacks what the cluster needs. Then this host still has everything, and mustn't start
-   * another cluster.
+   * Whether that is because the cluster state is that of a later release. Then this host still has everything, and mustn't start another
+   * cluster.
    */
-  #isLacking = false;
+  #isTooOld = false;
   /** Whether `init`, `join` or `leave` is in progress. */
   #isChanging = false;
   /** A host that stops takes over from no manager. Once it has stopped, nothing may start its member again. */
@@ -187,7 +187,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
       if (membership !== null) await this.#openAgent(membership);
     } catch (error) {
       this.#damage = say`${error as Error}`;
-      this.#isLacking = error instanceof WeftError && error.code === "FORBIDDEN";
+      this.#isTooOld = error instanceof WeftError && error.code === "FORBIDDEN";
     }
   }
 
@@ -576,7 +576,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     if (this.#host === null) throw unavailable("the daemon is still starting: try again");
     if (this.#isChanging) throw unavailable("this host is joining or leaving a cluster: wait until that is finished");
     if (!isForMembers && this.#options.whyUnavailable !== undefined) throw forbidden(this.#options.whyUnavailable);
-    if (!isForMembers && this.#isLacking) throw forbidden(this.#damage!);
+    if (!isForMembers && this.#isTooOld) throw forbidden(this.#damage!);
     if (!isForMembers && this.#agent !== null) {
       throw alreadyExists(
         "this host is already in a cluster: add --if-missing (ifMissing in the API) to accept that if it is the right one, or leave it with `weft cluster leave`",

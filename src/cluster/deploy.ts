@@ -1,9 +1,8 @@
 // Which hosts of a cluster may deploy: their containers' labels can have domains and published ports, and their containers get visitors.
 // manager/deploy-rule.ts applies this to the rows.
 //
-// The permission is a label of the host, like the one for front doors. Only administrators change labels, and managers of all versions
-// keep them, whereas the earliest ones drop fields that they don't know. The services that a host served at the upgrade are a label too.
-// It has their names, so it still holds after `docker compose down` and `up`.
+// The permission is a label of the host, like the one for front doors. Only administrators change labels. The services that a host
+// served when its cluster got this rule are a label too. It has their names, so it still holds after `docker compose down` and `up`.
 import { hasDomains, loginsOf } from "../records/domains.ts";
 import { mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";

@@ -1,17 +1,15 @@
 // The rows that only src/doors reads, as this host sees and changes them. Secrets are sealed and opened here (door-secrets.ts).
 import { isDeepStrictEqual } from "node:util";
-import { forbidden, unavailable } from "../base/errors.ts";
+import { forbidden } from "../base/errors.ts";
 import type { Json } from "../store/store.ts";
 import { notInCluster } from "./admin.ts";
 import { DoorSecrets } from "./door-secrets.ts";
-import { DOORS } from "./features.ts";
 import type { HostChangesOptions } from "./host-changes.ts";
 import { changedElsewhere } from "./manager/door-rows.ts";
 import type { Agent } from "./member/agent.ts";
 import { whyNoManager } from "./operators.ts";
 import type { DoorRowChange } from "./protocol.ts";
 import { SECRET_PREFIX } from "./rows.ts";
-import { servingNode } from "./status.ts";
 
 /** Rows of the cluster that only src/doors reads. Keys start with "certificate/" (all hosts have them) or "secret/" (managers only). */
 export interface DoorRows {
@@ -73,7 +71,6 @@ export class ClusterDoorRows implements DoorRows {
     if (agent === null) throw notInCluster();
     const reason = whyNoManager(agent);
     if (reason !== null) throw forbidden(`certificates can't be changed here: ${reason}`);
-    this.checkServing();
     const secrets = secretsOf(agent);
     const stored = changes.map((change): DoorRowChange => {
       const { key, before, after } = change;
@@ -84,16 +81,6 @@ export class ClusterDoorRows implements DoorRows {
     });
     await this.#options.call((link) => link.changeRows(stored), true);
     await agent.known(({ doorRows }) => stored.every(({ key, after }) => isDeepStrictEqual(doorRows.get(key) ?? null, after)));
-  }
-
-  /** Throws if the manager that serves the cluster would lose domains and certificates. */
-  checkServing(): void {
-    const agent = this.#options.agent();
-    const serving = agent === null ? undefined : servingNode(agent);
-    if (serving === undefined || serving.features?.includes(DOORS)) return;
-    throw unavailable(
-      `host ${serving.name} serves the cluster, and its version of Weft doesn't support domains: install this host's version there`,
-    );
   }
 
   /** The listener is called after each change of such rows, or of a host's report to the doors. Returns a function that stops this. */

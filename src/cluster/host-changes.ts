@@ -1,10 +1,10 @@
 // What a host changes in the cluster's rows when it creates, changes or removes networks and services, and when it needs ranges. Each
 // change resolves when this host's copy has it, so whatever comes next is computed from that.
 import { isDeepStrictEqual } from "node:util";
-import { unavailable, WeftError } from "../base/errors.ts";
+import { WeftError } from "../base/errors.ts";
+import { refusePrivateWildcards } from "../previous-release/cluster.ts";
+import { withDummyPasswords } from "../previous-release/dummy-password.ts";
 import type { Id, NetworkRecord } from "../records/records.ts";
-import type { Json } from "../store/store.ts";
-import { FEATURES } from "./features.ts";
 import { hasChange, networkRefusal } from "./manager/networks.ts";
 import { serviceRefusal } from "./manager/services.ts";
 import type { Agent } from "./member/agent.ts";
@@ -12,7 +12,6 @@ import { addressesOf, type ClusterPools } from "./member/pools.ts";
 import type { ManagerLink, NetworkChange, ServiceChange } from "./protocol.ts";
 import type { Replica } from "./replica.ts";
 import { type RangeRow, serviceKey } from "./rows.ts";
-import { servingNode } from "./status.ts";
 
 export interface HostChangesOptions {
   /** Throws if this host isn't in a cluster. */
@@ -31,6 +30,7 @@ export class HostChanges {
 
   async createNetwork(network: NetworkRecord): Promise<void> {
     const { call, agent } = this.#options;
+    refusePrivateWildcards(network, agent().replica);
     const isPrecluded = (replica: Replica): boolean => networkRefusal(network, replica) !== undefined;
     await this.#unless(isPrecluded, () => call((link) => link.createNetwork(network), true));
     await agent().known(({ networks }) => networks.has(network.id));
@@ -54,10 +54,10 @@ export class HostChanges {
     const { call, agent, pools } = this.#options;
     const { before, after } = change;
     const { id } = (after ?? before)!.service;
-    if (after !== null) this.#refuseUnknown(serviceKey(id), after as unknown as Json);
+    const sent = { before: withDummyPasswords(before, agent().replica.outdated.get(serviceKey(id))), after };
     const addresses = (after?.vips ?? []).flatMap((vip) => addressesOf(vip.networkId, vip));
     const isPrecluded = (replica: Replica): boolean => serviceRefusal(change, replica) !== undefined;
-    await this.#unless(isPrecluded, () => pools.handOver(addresses, () => call((link) => link.changeService(change), true)));
+    await this.#unless(isPrecluded, () => pools.handOver(addresses, () => call((link) => link.changeService(sent), true)));
     await agent().known(({ services }) => isDeepStrictEqual(services.get(id) ?? null, after));
   }
 
@@ -80,16 +80,6 @@ export class HostChanges {
       throw error;
     }
     await agent().known((replica) => ranges.every((first) => !replica.rangesOf(networkId).has(first)));
-  }
-
-  /** A manager of an earlier version would store the row without the fields that it doesn't know. */
-  #refuseUnknown(key: string, row: Json): void {
-    const serving = servingNode(this.#options.agent());
-    const lacking = serving && FEATURES.find(({ name, userIn }) => !serving.features?.includes(name) && userIn(key, row) !== null);
-    if (lacking === undefined) return;
-    throw unavailable(
-      `host ${serving!.name} serves the cluster, and its version of Weft doesn't support ${lacking.what}: install this host's version there`,
-    );
   }
 
   /** If another host was faster, this host sees the stored change before the error arrives, and can choose again. */

@@ -12,8 +12,6 @@ export type HostPath =
       readonly kind: "none";
       readonly reason: string;
       readonly shut?: "here" | "there";
-      readonly isTooOld?: true;
-      readonly lacksTcpFallback?: true;
       readonly lacksDisk?: true;
     };
 
@@ -21,18 +19,8 @@ export type HostPath =
 export const leads = (path: HostPath | undefined): path is Exclude<HostPath, { readonly kind: "none" }> =>
   path?.kind === "relayed" || (path?.kind === "direct" && path.roundTripMs !== null);
 
-/** Between two hosts behind NATs. */
-export const TOO_OLD = { kind: "none", reason: "its version of Weft doesn't support relays", isTooOld: true } as const;
-
 /** A daemon only has keys after it has stored the number of its start. */
 export const LACKS_DISK = { kind: "none", reason: "it can't write to its disk", lacksDisk: true } as const;
-
-/** Between this host and one without the TCP fallback. */
-export const NEEDS_UDP = {
-  kind: "none",
-  reason: "it doesn't answer over UDP, and its version of Weft has no TCP fallback",
-  lacksTcpFallback: true,
-} as const;
 
 export interface HostWithPath {
   readonly name: string;
@@ -49,10 +37,8 @@ export const pathWarnings = (hosts: readonly HostWithPath[]): Diagnostic[] =>
     return noPath`encrypted networks can't reach ${namesOf(all)} (${all[0].path.reason}): ${remedyOf(all[0].path)}`;
   });
 
-function remedyOf({ isTooOld, lacksDisk, lacksTcpFallback, shut }: NoPath): Phrase {
+function remedyOf({ lacksDisk, shut }: NoPath): Phrase {
   if (lacksDisk) return remedy`free some space there, or mount its disk writable`;
-  if (isTooOld) return remedy`install a newer version there`;
-  if (lacksTcpFallback) return remedy`allow UDP port 4500 between the two hosts, or install a newer version there`;
   if (shut !== undefined)
     return remedy`allow UDP port 4500 ${shut === "here" ? "through the firewall in front of this host" : "there"}, in both directions, unless ${command("weft status")} on the other host names another cause`;
   return remedy`promote a host that both can reach with ${command("weft node promote")}, or set relay.mbit on it`;

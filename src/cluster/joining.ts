@@ -14,7 +14,6 @@ import { parseToken } from "../trust/token.ts";
 import type { ClusterAdmin, SharedStoreAccess } from "./admin.ts";
 import { type AdvertisedOptions, type Advertising, publicAddressOf, readAdvertised } from "./advertised.ts";
 import { type Backup, replicaOf } from "./backup.ts";
-import { FEATURES, namesOf, refuseLacking } from "./features.ts";
 import { type EtcdReconciler, type Founder, isManaged } from "./managed-etcd/reconciler.ts";
 import { rowOf } from "./manager/admission.ts";
 import { Manager } from "./manager/manager.ts";
@@ -23,17 +22,17 @@ import { firstThatAnswers, managerAt, textOf } from "./manager-place.ts";
 import type { Agent } from "./member/agent.ts";
 import { deleteRows, writeCopy } from "./member/copy.ts";
 import { firstPlace, type Membership } from "./member/identity.ts";
-import { type AgentOptions, managerOptions, ROWS } from "./member/options.ts";
+import { type AgentOptions, featuresOf, managerOptions, ROWS } from "./member/options.ts";
 import { NUMBERS_SKIPPED } from "./member/store-role.ts";
 import { placesOf } from "./node-places.ts";
 import { roleWarnings } from "./operators.ts";
 import { isPortable } from "./portable-hosts.ts";
 import { type JoinRequest, signedPart } from "./protocol.ts";
+import { refuseLaterRows } from "./protocol-number.ts";
 import { newHexId } from "./random-id.ts";
 import { locateRestored } from "./restored-site.ts";
-import { CLUSTER_KEY, ENDPOINT_PREFIX, NEEDS_KEY, nodeKey as rowKeyOf, type SharedStore, STORE_KEY } from "./rows.ts";
+import { CLUSTER_KEY, ENDPOINT_PREFIX, nodeKey as rowKeyOf, type SharedStore, STORE_KEY } from "./rows.ts";
 import { withSealedRing } from "./sealed-store.ts";
-import { neverExpires } from "./short-lived.ts";
 import { isStationary } from "./sites.ts";
 import { unreadableRows } from "./status.ts";
 import { nextStoreId } from "./store-id.ts";
@@ -146,7 +145,7 @@ export class Joining {
       const self = { clusterId: cluster!.id, id, number, name, ...place, ...location, authorities, certificate: founded.certificate };
       // This host follows the shared rows, and needs a copy to know where they are.
       if (sharedRows !== null) await writeCopy(partOf(store, ROWS), await sharedRows.list(""), { store: storeId, revision });
-      agent = await this.#begin(host, { self: { ...self, managers: [], life: 0, joinedAt: clock.nowIso() }, secrets });
+      agent = await this.#begin(host, { self: { ...self, managers: [], roams: false, life: 0, joinedAt: clock.nowIso() }, secrets });
     } catch (error) {
       await shared?.undo().catch(() => {}); // no other host will look for them
       throw error;
@@ -166,8 +165,7 @@ export class Joining {
     const { clock, timers, store, randomBytes, wire } = this.#options;
     const replica = replicaOf(backup);
     const { nodes, cluster, networks, unreadable } = replica;
-    const lack = refuseLacking("this host", replica.needs, namesOf(this.#options.features ?? FEATURES));
-    if (lack !== null) throw lack;
+    refuseLaterRows(replica, this.#options.version);
     if (cluster === null) throw invalidArgument("the backup contains no cluster: use another backup");
     const conflicts = mustBeUnique(host).flatMap((network) => conflictsWith(networks.values(), claimsOf(network)));
     if (conflicts.length > 0) {
@@ -203,7 +201,7 @@ export class Joining {
     // The host as it was before it lost its state, or the host that it replaces.
     const former = [...nodes.values()].filter(({ name }) => name === named.name).map((node) => node.id);
     const others = [...nodes.values()].filter((node) => !former.includes(node.id));
-    const { needs, ...located } = await locateRestored({ wire, identity, addresses, outside, others, needs: replica.needs });
+    const located = await locateRestored({ wire, identity, addresses, outside, others });
     const description = { ...named, ...located };
     const isFormer = (key: string, value: unknown): boolean =>
       former.some((one) => key === rowKeyOf(one) || (value as { readonly node?: unknown } | null)?.node === one);
@@ -216,15 +214,9 @@ export class Joining {
       puts: [
         ...Object.entries(backup.rows)
           // The hosts publish their endpoints again.
-          .filter(
-            ([key, value]) =>
-              !isFormer(key, value) &&
-              (key !== NEEDS_KEY || needs === replica.needs) &&
-              !(key.startsWith(ENDPOINT_PREFIX) && unreadable.has(key)),
-          )
+          .filter(([key, value]) => !isFormer(key, value) && !(key.startsWith(ENDPOINT_PREFIX) && unreadable.has(key)))
           .map(([key, value]) => ({ key, value: value as Json })),
         { key: CLUSTER_KEY, value: { ...known, nextNumber: number + 1 } as unknown as Json },
-        ...(needs === replica.needs ? [] : [{ key: NEEDS_KEY, value: needs }]),
         { key: STORE_KEY, value: { id: nextStoreId([backup.store], randomBytes) } },
         { key: rowKeyOf(id), value: rowOf(description, place) as unknown as Json },
       ],
@@ -232,7 +224,7 @@ export class Joining {
     const { authorities, id: clusterId } = cluster;
     const self = { clusterId, id, number, name: description.name, authorities: [...authorities], certificate, managers: [] };
     const agent = await this.#begin(host, {
-      self: { ...self, ...stored, location: located.location, life: 0, joinedAt: place.joinedAt },
+      self: { ...self, ...stored, location: located.location, roams: false, life: 0, joinedAt: place.joinedAt },
       secrets: { key: nodeKey.privateKey, exchangeKey: exchange.privateKey, authorityKey: backup.authorityKey },
     });
     await host.follow();
@@ -247,7 +239,7 @@ export class Joining {
   /** Returns what the administrator should know. */
   async join(host: ClusterHost, { token, managers: named, isRoaming = false, ...advertising }: JoinOrder): Promise<readonly string[]> {
     const { authority, secret } = parseToken(token);
-    const { wire, clock, store, clusterPort } = this.#options;
+    const { wire, clock, store, clusterPort, version } = this.#options;
     const places = this.#managersAt(named);
     const {
       addresses,
@@ -279,7 +271,7 @@ export class Joining {
     const admitted = await firstThatAnswers(places, async (manager) => {
       const certificate = await wire.greet(manager, authority);
       const place = { manager: textOf(manager), authority: certificate };
-      const asked = { ...place, secret, addresses, port: clusterPort, isRoaming, advertised };
+      const asked = { ...place, secret, addresses, port: clusterPort, version, isRoaming, advertised };
       const reach: Reach = (await wire.findReach?.(asked)) ?? { shut: [], isRoaming };
       if (reach.shut.length > 0) return await withOwnFirewall(reach.shut);
       const request: JoinRequest = {
@@ -313,25 +305,24 @@ export class Joining {
       await agent.locating?.locator.checkSite();
     await host.follow();
     const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
-    const ofLife = agent.isShortLived && !node.isShortLived ? [neverExpires(name)] : [];
     const { bypassed = [] } = reach;
     const describeBypassed = async (): Promise<string[]> =>
       isRoaming || agent.isShortLived ? [USES_TCP] : [...(await withOwnFirewall(bypassed)), BYPASSED];
     const ofPorts = bypassed.length === 0 ? [] : await describeBypassed();
-    return [...(isStationary(agent.located) ? warnings : [ROAMING]), ...ofPorts, ...ofLife];
+    return [...(isStationary(agent.located) ? warnings : [ROAMING]), ...ofPorts];
   }
 
   /** Leaves out addresses that this host has itself: a manager at another provider may have the same private one. */
   #managersAt(named: readonly string[]): ManagerAddress[] {
     if (named.length === 0) throw invalidArgument("no manager: specify the address of one, as `weft cluster token` prints it");
-    const { clusterPort, isOwnAddress, features = FEATURES } = this.#options;
+    const { clusterPort, isOwnAddress } = this.#options;
     const all = named.map((text) => managerAt(text, clusterPort));
     const places = all.filter(
       ({ host, port }) => port !== clusterPort || tryParseAddress(host) === null || !isOwnAddress?.(canonicalAddress(host)),
     );
     if (places.length > 0) return places;
     const { host } = all[0]!;
-    const onOneMachine = isPortable({ features: namesOf(features) })
+    const onOneMachine = isPortable({ features: featuresOf(this.#options) })
       ? ". If the manager runs on this machine, a portable host can't join it. Connect a program or container through the manager's daemon instead, as with `weft run --network NETWORK`"
       : "";
     throw invalidArgument(
@@ -344,19 +335,20 @@ export class Joining {
     if (session === null) return;
     await waitUntil(
       this.#options,
-      () => session.state === "following",
+      () => session.state === "following" || session.isRefused,
       FIRST_ROWS_MS,
       () =>
         unavailable(
           `this host has joined, but can't reach a manager yet (${session.lastError?.message ?? "none answers"}): it keeps trying, see \`weft cluster status\``,
         ),
     );
+    if (session.isRefused) throw forbidden(`this host has joined, but can't follow its manager yet: ${session.lastError!.message}`);
   }
 
   #description(addresses: readonly string[]) {
-    const { nodeName: name, vxlanPort, clusterPort, version, features = FEATURES } = this.#options;
+    const { nodeName: name, vxlanPort, clusterPort, version } = this.#options;
     if (!isHostName(name)) throw refuseHostName(name);
-    return { name, addresses, vxlanPort, clusterPort, version, features: namesOf(features) };
+    return { name, addresses, vxlanPort, clusterPort, version, features: featuresOf(this.#options) };
   }
 
   /** Chooses this host's addresses. `outside`: the public one that the user has specified. `stored`: for its membership. */

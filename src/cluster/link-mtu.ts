@@ -3,7 +3,7 @@ import { INTERNET_MTU } from "../net/internet-mtu.ts";
 import type { NodeRow } from "./rows.ts";
 import { scopeOf } from "./sites.ts";
 
-/** Hosts with earlier versions don't report their MTU. */
+/** A host that has just joined hasn't reported its MTU yet. */
 export function linkMtu(ownBytes: number, self: NodeRow | undefined, other: NodeRow): number {
   const isPublic = self !== undefined && scopeOf(self, other) === "public";
   return Math.min(ownBytes, other.mtuBytes ?? ownBytes, isPublic ? INTERNET_MTU : ownBytes);

@@ -1,7 +1,6 @@
 // Where hosts of the cluster can be reached, from their rows: "192.0.2.1:7946", "[2001:db8::1]:7946".
 import { isRoamingAddress, roamingAddress } from "../net/roaming-address.ts";
 import { bracketed, isIpv6, withoutPort } from "../net/text.ts";
-import { RELAY } from "./features.ts";
 import type { Replica } from "./replica.ts";
 import type { NodeRow, PublicAddress } from "./rows.ts";
 import { callAddresses, canCall, isAtOwnAddresses, isSameSite, type Located } from "./sites.ts";
@@ -63,13 +62,13 @@ export function peerAddress(
   // Keys are found by this address. Managers only check the addresses of the first site, so another host could claim its neighbour's.
   const address = overlayAddress(own, isEncrypted && other.isRoaming ? placeholdersOf(other) : tunnelAddresses(other, self));
   if (address !== null && (isNear || self === undefined || !areApart(self, other))) return address;
-  if (!isEncrypted || !other.features?.includes(RELAY) || own.length === 0) return null;
+  if (!isEncrypted || own.length === 0) return null;
   return address ?? roamingAddress(other.number, isIpv6(own[0]!) ? 6 : 4);
 }
 
 /**
- * Decides which of two hosts an address belongs to if both have it in the cluster, which managers of earlier versions allow: the host that
- * answers, or the one that had it first.
+ * Decides which of two hosts an address belongs to if both have it in the cluster, as stored rows may say while one of them is down:
+ * the host that answers, or the one that had it first.
  */
 export function holderOf<T extends Pick<NodeRow, "number">>(one: T, other: T, isAway: (host: T) => boolean): T {
   if (isAway(one) !== isAway(other)) return isAway(one) ? other : one;

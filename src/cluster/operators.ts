@@ -2,12 +2,11 @@
 // the command ends.
 
 import { isDeepStrictEqual } from "node:util";
-import { forbidden, notFound, type WeftError } from "../base/errors.ts";
+import { forbidden, notFound } from "../base/errors.ts";
 import { fingerprint } from "../trust/authority.ts";
 import { formatToken, hashSecret, parseToken } from "../trust/token.ts";
 import type { CalledHost, NodeView, TokenRequest, UpdatedNode } from "./admin.ts";
 import { DEPLOY_LABEL } from "./deploy.ts";
-import { DEPLOY } from "./features.ts";
 import { formerManagerWarning } from "./former-keys.ts";
 import { whyNoMember } from "./managed-etcd/addresses.ts";
 import { validTokens } from "./manager/tokens.ts";
@@ -44,13 +43,7 @@ export class Operators {
 
   async createToken(request: TokenRequest): Promise<{ readonly token: string; readonly row: TokenRow }> {
     const agent = this.#requireManager("tokens are created");
-    if (request.deploy) refuseIgnoredDeploy(agent);
     const { secret, row } = await this.#options.call((link) => link.createToken(request));
-    // Another manager may have taken over in the meantime.
-    if (request.deploy && !row.deploy) {
-      await this.#options.call((link) => link.removeToken(row.id));
-      throw ignoresDeploy([servingNode(agent)?.name ?? "the leader"]);
-    }
     await agent.known(({ tokens }) => tokens.has(row.id));
     const certificate = agent.authorities.at(-1)!;
     return { token: formatToken({ authority: Buffer.from(fingerprint(certificate), "hex"), secret }), row };
@@ -94,7 +87,6 @@ export class Operators {
   async updateNode(id: NodeId, update: NodeUpdate): Promise<UpdatedNode> {
     const { replica, manager } = this.#requireManager("hosts are changed");
     const before = replica.nodes.get(id);
-    if (update.deploy !== undefined) refuseIgnoredDeploy(this.#options.agent());
     if (update.role === "worker" && id === this.#options.agent().membership.self.id && manager !== null) {
       if (managersOf(replica).length > 1) await this.#options.handOver();
     }
@@ -102,8 +94,6 @@ export class Operators {
     const agent = this.#options.agent();
     await agent.known(({ nodes }) => isDeepStrictEqual(nodes.get(id), row));
     const hasLabel = (labels: NodeRow["labels"] = {}): boolean => labels[DEPLOY_LABEL] === "on";
-    if (update.deploy !== undefined && update.deploy !== hasLabel(row.labels))
-      throw ignoresDeploy([servingNode(agent)?.name ?? "the leader"]);
     const isKept = hasLabel(row.labels) && !update.deploy && !hasLabel(before?.labels) && !hasLabel(update.labelsAdd);
     const kept = `host ${row.name} may still deploy, because its containers get visitors: to end that, run \`weft node update --deploy off ${row.name}\``;
     const { warnings = [], ofCluster = [] } = before?.role === row.role ? {} : roleAdvice(row, agent.replica);
@@ -159,16 +149,6 @@ export const managersOf = ({ managers }: Replica): NodeRow[] => [...managers.val
 /** Several managers serve the rows that they share. */
 const isServing = ({ id, role }: NodeRow, agent: Agent): boolean =>
   agent.replica.cluster?.store === undefined ? id === servingNode(agent)?.id : role === "manager";
-
-const ignoresDeploy = (names: readonly string[]): WeftError =>
-  forbidden(
-    `--deploy would have no effect, because a manager with an earlier version of Weft serves the cluster: upgrade ${names.join(" and ")}`,
-  );
-
-function refuseIgnoredDeploy(agent: Agent): void {
-  const earlier = managersOf(agent.replica).filter((node) => isServing(node, agent) && !node.features?.includes(DEPLOY));
-  if (earlier.length > 0) throw ignoresDeploy(earlier.map(({ name }) => name).sort());
-}
 
 /** What an administrator should know after giving the host this role. */
 export const roleWarnings = (node: NodeRow, replica: Replica): string[] => Object.values(roleAdvice(node, replica)).flat();

@@ -1,7 +1,6 @@
 // Answers the controller's questions about other hosts from this host's copy of the rows. view.ts describes each of them.
 import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { Id } from "../records/records.ts";
-import { PARTS } from "./features.ts";
 import type { Agent } from "./member/agent.ts";
 import type { EndpointRow, InUse, NodeId, NodeRow, RangeRow } from "./rows.ts";
 
@@ -97,9 +96,8 @@ export class OtherHosts {
     if (this.#agent?.isConnected) await this.#agent.known((replica) => networks.every((id) => replica.hasEndpointsOf(id)));
   }
 
-  inUseBy({ id, features }: NodeRow): InUse | null {
-    const row = features?.includes(PARTS) ? this.#agent?.replica.inUse.get(id) : undefined;
-    return row !== undefined && this.#agent!.keepsInUse ? row : null;
+  inUseBy({ id }: NodeRow): InUse | null {
+    return this.#agent?.replica.inUse.get(id) ?? null;
   }
 
   rangesOf(networkId: Id): ReadonlyMap<string, RangeRow> {

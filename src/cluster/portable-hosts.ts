@@ -1,15 +1,12 @@
 // Portable hosts in a cluster. They are ordinary workers, but they only manage other portable hosts: a manager of Linux hosts gets their
 // certificates with Caddy and may run etcd, and a portable daemon can do neither.
 import { forbidden } from "../base/errors.ts";
-import type { Feature } from "./features.ts";
+import { PORTABLE } from "./host-traits.ts";
 import type { NodeRow } from "./rows.ts";
-
-/** Only portable hosts list it, and nothing needs it. */
-export const PORTABLE_FEATURE: Feature = { name: "portable", what: "portable hosts", userIn: () => null };
 
 type Host = Pick<NodeRow, "name" | "role"> & { readonly features?: readonly string[] };
 
-export const isPortable = ({ features }: Pick<Host, "features">): boolean => features?.includes(PORTABLE_FEATURE.name) === true;
+export const isPortable = ({ features }: Pick<Host, "features">): boolean => features?.includes(PORTABLE) === true;
 
 /** Throws if the host, in this role, would make a portable host the manager of a Linux host. */
 export function refusePortableManager(host: Host, others: Iterable<Host>): void {

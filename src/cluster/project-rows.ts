@@ -1,10 +1,10 @@
 // The cluster's rows of projects, claims and owners (src/projects), as this host sees and changes them.
 
 import { isDeepStrictEqual } from "node:util";
+import { withDummyPasswords } from "../previous-release/dummy-password.ts";
 import { OWNER_PREFIX, type Owners, ownerKey } from "../projects/data-records.ts";
 import { CLAIM_PREFIX, type Claim, claimKey, PROJECT_PREFIX, type Project, projectIn, projectKey } from "../projects/records.ts";
 import type { Json } from "../store/store.ts";
-import { PROJECTS } from "./features.ts";
 import type { HostChangesOptions } from "./host-changes.ts";
 import type { Agent } from "./member/agent.ts";
 import { servingNode } from "./status.ts";
@@ -24,11 +24,6 @@ export class ClusterProjectRows implements ProjectRows {
 
   get isLeaving(): boolean {
     return this.#options.agent() === null;
-  }
-
-  lackingManagers(feature: string = PROJECTS): readonly string[] {
-    const managers = [...(this.#options.agent()?.replica.managers.values() ?? [])];
-    return managers.flatMap(({ name, features }) => (features?.includes(feature) ? [] : name)).sort();
   }
 
   isLeading(): boolean {
@@ -82,7 +77,8 @@ export class ClusterProjectRows implements ProjectRows {
     const agent = this.#options.agent();
     if (agent === null) return;
     const [before, after] = [agent.replica.projectRows.get(key) ?? null, row].map((one): Json => JSON.parse(JSON.stringify(one)));
-    await this.#options.call((link) => link.changeProject({ key, before: before!, after: after! }), true);
+    const stored = withDummyPasswords(before!, agent.replica.outdated.get(key));
+    await this.#options.call((link) => link.changeProject({ key, before: stored, after: after! }), true);
     await agent.known(({ projectRows }) => isDeepStrictEqual(projectRows.get(key) ?? null, after));
   }
 }

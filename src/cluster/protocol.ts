@@ -50,7 +50,7 @@ export interface Batch {
   readonly isSetBack?: boolean;
   /**
    * The networks whose endpoints the copy has from now on; null: all. It comes with the first batch, with complete ones, and when it
-   * changes. Managers of earlier versions never send it.
+   * changes.
    */
   readonly part?: readonly Id[] | null;
 }
@@ -69,7 +69,7 @@ export interface HostFacts {
   readonly mtuBytes?: number;
   /** The same. Absent or empty: unknown. */
   readonly authority?: string;
-  /** What the host supports: see features.ts. Absent: none of that. */
+  /** As in the host's row. */
   readonly features?: readonly string[];
   /** Whether the host relays traffic for others. Absent: it doesn't. */
   readonly relays?: boolean;
@@ -79,7 +79,7 @@ export interface HostFacts {
   readonly doorReport?: string;
   /** As in the host's row. */
   readonly lacksDisk?: boolean;
-  /** As in the host's row, which keeps it if an earlier version doesn't send it. */
+  /** As in the host's row, which keeps it once it is set. */
   readonly mayBeAbsent?: boolean;
   /** As in the host's row. Absent: it has no public address and no site. */
   readonly location?: HostLocation;
@@ -99,7 +99,7 @@ export interface FollowRequest extends HostFacts {
   readonly mayBeClone?: boolean;
   /** Keys of rows that the copy has and a restored list lacked: see member/lost-rows.ts. */
   readonly missing?: readonly string[];
-  /** Whether the host can do with the endpoints of its own networks: see manager/parts.ts. Absent: it needs all. */
+  /** Whether the caller can do with the endpoints of its own networks: see manager/parts.ts. Absent: it needs all. */
   readonly wantsPart?: boolean;
   /** The networks whose endpoints the copy has. Absent or null: all. */
   readonly part?: readonly Id[] | null;
@@ -226,10 +226,7 @@ export class ConnectionLost extends WeftError {
 export interface ManagerLink {
   /** First what the copy lacks, then each change. An empty batch comes at least every BEAT_MS. Only ends with an error. */
   follow(request: FollowRequest, signal: AbortSignal): AsyncIterable<Batch>;
-  /**
-   * Sends the host's description again after a change. Managers with earlier versions don't support this, and get it when the host
-   * reconnects.
-   */
+  /** Sends the host's description again after a change. */
   describe(host: HostFacts): Promise<void>;
   claim(claim: AddressClaim): Promise<ClaimedAddresses>;
   release(addresses: readonly NetworkAddress[]): Promise<void>;
@@ -240,9 +237,9 @@ export interface ManagerLink {
   publish(publication: Publication): Promise<void>;
   /** Stores for all hosts how far this one has drained. Does nothing if it should no longer drain. */
   reportDrain(drain: NodeDrain): Promise<void>;
-  /** Stores for the managers which subnets and ports the host uses. Managers of earlier versions don't support this. */
+  /** Stores for the managers which subnets and ports the host uses. */
   reportInUse(inUse: InUse): Promise<void>;
-  /** Returns the id of a project's network, which is created if the cluster lacks it. Managers of earlier versions don't support this. */
+  /** Returns the id of a project's network, which is created if the cluster lacks it. */
   claimNetwork(claim: NetworkClaim): Promise<Id>;
   /** Makes these the host's only claims. Networks that no host claims are removed. */
   keepNetworks(names: readonly string[]): Promise<void>;
@@ -339,7 +336,7 @@ export interface JoinRequest {
   readonly exchangeKey: string;
   /** Overlay networks that the host already has, which must not conflict with the cluster's. */
   readonly networks: readonly { readonly name: string; readonly vnis: readonly number[]; readonly subnets: readonly string[] }[];
-  /** Base64: `signedPart` of the request, signed with the key of `publicKey`. Absent: the host's version doesn't sign. */
+  /** Base64: `signedPart` of the request, signed with the key of `publicKey`. Absent: the request isn't signed. */
   readonly signature?: string;
   /** As in HostFacts. */
   readonly features?: readonly string[];

@@ -2,6 +2,9 @@
 // batches.
 //
 // A batch is applied as a whole. A row that can't be read is set aside and reported, so one bad row doesn't stop the others.
+//
+// All rows pass through here, from a store, a manager, a copy on disk or a backup. So this is where they are migrated, until meta/format
+// says that the stored ones are current. Stores, batches and copies keep the stored forms.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Timers } from "../base/clock.ts";
@@ -10,10 +13,11 @@ import { OWNER_PREFIX, type Owners, readOwners } from "../projects/data-records.
 import { CLAIM_PREFIX, type Claim, PROJECT_PREFIX, type Project, readClaim, readProject } from "../projects/records.ts";
 import { FORMER_NAME_PREFIX, FormerNames } from "../records/former-names.ts";
 import { differOnlyInPolicies, type Id, type NetworkRecord } from "../records/records.ts";
+import { FIRST_FORMAT, FORMAT, migrateRow } from "../store/migrations/index.ts";
 import type { Json } from "../store/store.ts";
-import type { Needs } from "./features.ts";
 import { NodeIndex } from "./node-index.ts";
 import type { Batch, RowChange } from "./protocol.ts";
+import { protocolIn, type RowVersions } from "./protocol-number.ts";
 import {
   ADDRESS_PREFIX,
   type AddressRow,
@@ -24,6 +28,7 @@ import {
   ENDPOINT_PREFIX,
   type EndpointRow,
   endpointKey,
+  FORMAT_KEY,
   GONE_PREFIX,
   IN_USE_PREFIX,
   type InUse,
@@ -32,6 +37,7 @@ import {
   NEEDS_KEY,
   NETWORK_CLAIM_PREFIX,
   NETWORK_PREFIX,
+  type Needs,
   type NetworkClaimsRow,
   NODE_PREFIX,
   type NodeId,
@@ -43,6 +49,7 @@ import {
   readAddress,
   readCluster,
   readEndpoint,
+  readFormat,
   readGone,
   readInUse,
   readNeeds,
@@ -106,6 +113,7 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
   [OWNER_PREFIX, readOwners],
   [CLUSTER_KEY, readCluster],
   [NEEDS_KEY, readNeeds],
+  [FORMAT_KEY, readFormat],
   [STORE_KEY, readStoreId],
   [RING_KEY, readRing],
   [FORMER_NAME_PREFIX, (value) => value],
@@ -113,7 +121,13 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
   [SECRET_PREFIX, (value) => value],
 ];
 
-export class Replica {
+/** What the rows say about their versions. Rows that can't be read say nothing. */
+export function versionsIn(rows: readonly RowChange[]): RowVersions {
+  const [needs, format] = [NEEDS_KEY, FORMAT_KEY].map((wanted) => rows.find(({ key }) => key === wanted)?.value);
+  return { protocol: protocolIn(Object.keys(needs ?? {})) ?? 0, format: Number.isInteger(format) ? Number(format) : FIRST_FORMAT };
+}
+
+export class Replica implements RowVersions {
   /** The store that the rows come from. Empty: there are none yet. */
   store = "";
   revision = 0;
@@ -121,8 +135,11 @@ export class Replica {
   part: ReadonlySet<Id> | null = null;
   cluster: ClusterRow | null = null;
   ring: RingRow | null = null;
-  /** What every host must support. */
   needs: Needs = {};
+  protocol = 0;
+  format = FIRST_FORMAT;
+  /** The stored forms of the rows that differ from today's, by key. */
+  readonly outdated = new Map<string, Json>();
   readonly nodes = new Map<NodeId, NodeRow>();
   /** The hosts with this role. */
   readonly managers = new Map<NodeId, NodeRow>();
@@ -225,7 +242,12 @@ export class Replica {
     return this.#members.get(serviceId)?.values() ?? [];
   }
 
-  /** All rows in the stored form, for a host that has none. */
+  /** Returns today's form of a stored row. Null: there are no such rows any more. */
+  migrated(key: string, value: Json): Json {
+    return value === null ? null : (migrateRow(key, value, this.format) ?? null);
+  }
+
+  /** All rows that can be read, in today's form. */
   *rows(): Generator<RowChange> {
     for (const [key, value] of this.#rows) yield { key, value: value as Json };
     for (const [network, nodes] of this.#addresses)
@@ -249,9 +271,11 @@ export class Replica {
     };
     if (complete) {
       const kept = new Set(rows.map(({ key }) => key));
-      const known = [...Array.from(this.rows(), ({ key }) => key), ...this.unreadable.keys()];
+      const known = [...Array.from(this.rows(), ({ key }) => key), ...this.unreadable.keys(), ...this.outdated.keys()];
       for (const key of known) if (!kept.has(key)) this.#applyOne(key, null, changes);
     }
+    // These rows may be older than the former ones, as after a restore.
+    if (complete) this.#applyOne(FORMAT_KEY, rows.find(({ key }) => key === FORMAT_KEY)?.value ?? null, changes);
     for (const { key, value } of rows) this.#applyOne(key, value, changes);
     this.store = store;
     this.revision = revision;
@@ -265,7 +289,15 @@ export class Replica {
     return changes;
   }
 
-  #applyOne(key: string, value: Json, changes: Collected): void {
+  #arrived(key: string, stored: Json): Json {
+    const value = this.format >= FORMAT ? stored : this.migrated(key, stored);
+    if (value === stored || isDeepStrictEqual(value, stored)) this.outdated.delete(key);
+    else this.outdated.set(key, stored);
+    return value;
+  }
+
+  #applyOne(key: string, stored: Json, changes: Collected): void {
+    const value = this.#arrived(key, stored);
     this.unreadable.delete(key);
     let row: unknown = null;
     if (value !== null) {
@@ -359,7 +391,11 @@ export class Replica {
         return;
     }
     if (key === CLUSTER_KEY) this.cluster = row as ClusterRow | null;
-    if (key === NEEDS_KEY) this.needs = (row as Needs | null) ?? {};
+    if (key === NEEDS_KEY) {
+      this.needs = (row as Needs | null) ?? {};
+      this.protocol = protocolIn(Object.keys(this.needs)) ?? 0;
+    }
+    if (key === FORMAT_KEY) this.format = (row as number | null) ?? FIRST_FORMAT;
     if (key === RING_KEY) this.ring = row as RingRow | null;
   }
 

@@ -3,9 +3,9 @@
 //
 //   meta/store                  which store this is. Revisions of other stores are meaningless here
 //   meta/cluster                the cluster's id, its authorities, and the number for the next host
-//   meta/needs                  what every host must support: see features.ts. Managers of earlier versions would drop a field of
-//                               meta/cluster
-//   meta/deploy                 exists once hosts need a permission to deploy: see manager/deploy-rule.ts. Only managers read it
+//   meta/needs                  the protocol number that every host must have: see manager/upgrade.ts
+//   meta/format                 the migration whose forms all stored rows have. Without this row, they may have those of any release
+//   meta/deploy                 a guard for the permissions to deploy: see manager/deploy-rule.ts. Only managers read it
 //   node/<id>                   a host
 //   network/<id>                a network of all hosts, as it is stored on each of them
 //   address/<network>/<ip>      the host or service that has this address. No two can get it, because the row exists only once. Only
@@ -35,7 +35,6 @@ import type { NameHolder } from "../records/former-names.ts";
 import { address, interfaceAddressOf, mac, readBy, readRecord, row, WEIGHT_MAX } from "../records/read.ts";
 import { type EndpointRecord, type Id, MEMBER_STATES, type NetworkRecord, type ServiceRecord } from "../records/records.ts";
 import type { Json } from "../store/store.ts";
-import type { Needs } from "./features.ts";
 
 /** 32 hexadecimal digits, because a label in a certificate's DNS name has at most 63 characters. */
 export type NodeId = string;
@@ -102,6 +101,8 @@ const cluster = row({
 export type ClusterRow = Readonly<z.infer<typeof cluster>>;
 
 const needs = z.record(z.string(), z.string());
+/** The words that every host must have in its field `features`, each with a text for the hosts that lack it. */
+export type Needs = Readonly<z.infer<typeof needs>>;
 
 const drain = row({
   /**
@@ -128,7 +129,7 @@ const publicAddress = row({
 });
 export type PublicAddress = Readonly<z.infer<typeof publicAddress>>;
 
-/** See sites.ts. Earlier versions have none of these. */
+/** See sites.ts. */
 export const hostLocation = z.object({
   /** Where hosts of other sites reach it. Absent: they can't, or only at its own addresses. */
   public: publicAddress.exactOptional(),
@@ -159,18 +160,18 @@ const node = row({
   clusterPort: port,
   /** SHA-256 of the certificates that it may present. A new one is added before the old one is removed. */
   fingerprints: z.array(z.string()),
-  /** SHA-256 of the authority that signed its current certificate. Absent: its daemon doesn't report it. */
+  /** SHA-256 of the authority that signed its current certificate. Absent: it hasn't reported that yet. */
   authority: z.string().exactOptional(),
   /** PEM: the key that its certificates are for. */
   publicKey: z.string(),
   /** X25519: each pair of hosts derives the seed of its encryption keys from it. */
   exchangeKey: z.string(),
   version: z.string(),
-  /** What its daemon supports: see features.ts. Absent: none of that, as in earlier versions. */
+  /** Its protocol number and its traits: see protocol-number.ts and host-traits.ts. Absent: the host is too old to have any. */
   features: z.array(z.string()).exactOptional(),
-  /** Whether it relays traffic between others. Absent: it doesn't, or its daemon can't. */
+  /** Whether it relays traffic between others. Absent: it doesn't. */
   relays: z.literal(true).exactOptional(),
-  /** The version of its program caddy. Absent: it has none, or its daemon can't run a door. */
+  /** The version of its program caddy. Absent: it has none. */
   caddy: z.string().exactOptional(),
   /** What it tells the front doors of other hosts: see src/doors/cluster/host-reports.ts. Absent: nothing. */
   doorReport: z.string().exactOptional(),
@@ -179,9 +180,9 @@ const node = row({
   joinedAt: z.string(),
   /** Starts of daemons that ran with a copy of its state directory. */
   copies: z.array(z.string()).exactOptional(),
-  /** Subnets that it is attached to, apart from the cluster's networks. Absent: its daemon doesn't report them. */
+  /** Subnets that it is attached to, apart from the cluster's networks. Absent: it hasn't reported them yet. */
   attached: z.array(z.string()).exactOptional(),
-  /** The largest IP packet that its link to other hosts carries. Absent: its daemon doesn't report it. */
+  /** The largest IP packet that its link to other hosts carries. Absent: it hasn't reported that yet. */
   mtuBytes: z.int().min(1).exactOptional(),
   /** How far the host has drained, if its availability is "drain". Absent: it isn't, or there is no report yet. */
   drain: drain.exactOptional(),
@@ -291,7 +292,7 @@ export type EndpointRow = Readonly<z.infer<typeof endpoint>>;
 /** Distinguishes the sandbox from all others of the cluster. Its id isn't enough: two machines made from one template may have the same. */
 export const sandboxOf = ({ node, sandboxId }: Pick<EndpointRow, "node" | "sandboxId">): string => `${node} ${sandboxId}`;
 
-/** The sandbox ID of a host's own endpoints, which no sandbox has. Daemons that don't know it see one more sandbox, without a service. */
+/** The sandbox ID of a host's own endpoints, which no sandbox has. */
 export const hostSandboxId = (node: NodeId): Id => node.repeat(2);
 
 /** Reports whether the endpoint belongs to a host itself. */
@@ -346,8 +347,8 @@ export const STORE_KEY = "meta/store";
 export const OPENINGS_KEY = "meta/openings";
 export const CLUSTER_KEY = "meta/cluster";
 export const RING_KEY = "ring/gossip";
-/** What every host must support. */
 export const NEEDS_KEY = "meta/needs";
+export const FORMAT_KEY = "meta/format";
 /** Written again with each change of which hosts may be members of which services. */
 export const DEPLOY_KEY = "meta/deploy";
 export const NODE_PREFIX = "node/";
@@ -424,6 +425,7 @@ export const readStoreMark = (value: Json): StoreMark => readBy(storeMark, value
 export const readStoreId = (value: Json): string => readStoreMark(value).id;
 export const readCluster = (value: Json): ClusterRow => readBy(cluster, value);
 export const readNeeds = (value: Json): Needs => readBy(needs, value);
+export const readFormat = (value: Json): number => readBy(z.int().min(1), value);
 export const readNode = (value: Json): NodeRow => readBy(node, value);
 export const readLocation = (value: Json): HostLocation => readBy(hostLocation, value);
 export const readInUse = (value: Json): InUse => readBy(inUse, value);

@@ -4,17 +4,15 @@
 //   site     hosts that reach each other at their own addresses, such as those of one VPC. Only these share unencrypted networks
 //   public   the address and ports at which hosts of other sites reach a host, through a 1:1 NAT or a router's port forwarding
 //
-// The hosts that aren't `isRoaming` are the first site. All others have that mark even if they accept connections, because versions that
-// don't know sites then treat them correctly: they wait for such a host to call, and only send it encrypted traffic.
+// The hosts that aren't `isRoaming` are the first site. All others have that mark even if they accept connections.
 
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { isPrivateAddress } from "../net/address.ts";
 import { isRoamingAddress } from "../net/roaming-address.ts";
-import { PUBLIC } from "./features.ts";
 import type { HostLocation, NodeRow, PublicAddress } from "./rows.ts";
 
 /** What a host's row says about where it is. */
-export type Located = Pick<NodeRow, "addresses" | "isRoaming" | "features"> & HostLocation & { readonly number?: number };
+export type Located = Pick<NodeRow, "addresses" | "isRoaming"> & HostLocation & { readonly number?: number };
 
 export const FIRST_SITE = 0;
 
@@ -24,13 +22,11 @@ export function siteOf({ isRoaming, site, public: outside, addresses, number }: 
   return site ?? (outside !== undefined && isPrivateAddress(addresses[0]!) ? number : undefined);
 }
 
-export const knowsSites = ({ features }: { readonly features?: readonly string[] }): boolean => features?.includes(PUBLIC) === true;
-
 /** Reports whether the two hosts reach each other at their own addresses. */
 export function isSameSite(one: Located, other: Located): boolean {
   if (!one.isRoaming && !other.isRoaming) return true;
   const site = siteOf(one);
-  return site !== undefined && site === siteOf(other) && knowsSites(one) && knowsSites(other);
+  return site !== undefined && site === siteOf(other);
 }
 
 /** Reports whether `from` can use the host's own addresses, although the two may be in different sites. */
@@ -48,8 +44,7 @@ export function callAddresses(host: Located & Pick<NodeRow, "clusterPort">, from
     .filter((address) => !isRoamingAddress(address))
     .map((address) => ({ address, clusterPort: host.clusterPort, espPort: ESP_UDP_PORT }));
   const outside = host.public;
-  if (outside === undefined || (from !== undefined && (isSameSite(host, from) || !knowsSites(from))))
-    return isAtOwnAddresses(host, from) ? own : [];
+  if (outside === undefined || (from !== undefined && isSameSite(host, from))) return isAtOwnAddresses(host, from) ? own : [];
   if (host.addresses.includes(outside.address)) return own;
   if (!isAtOwnAddresses(host, from)) return [outside];
   return from === undefined ? [outside, ...own] : [...own, outside];

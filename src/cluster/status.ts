@@ -3,9 +3,8 @@
 import type { Clock } from "../base/clock.ts";
 import type { Said } from "../base/phrase.ts";
 import { type Code, command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../diagnostics/diagnostic.ts";
-import type { ClusterNeed, ClusterStatus } from "./admin.ts";
+import type { ClusterStatus } from "./admin.ts";
 import { nameIn } from "./advertised.ts";
-import { FEATURES, type Feature } from "./features.ts";
 import { pathNotes, pathWarnings } from "./host-path.ts";
 import { replacementInProgress } from "./manager/authorities.ts";
 import { BEHIND } from "./manager/manager.ts";
@@ -16,6 +15,7 @@ import type { Replica } from "./replica.ts";
 import { ENDPOINT_PREFIX, type NodeId, type NodeRow } from "./rows.ts";
 import { tcpFallbackDiagnostics } from "./tcp-fallback/diagnostics.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
+import { upgradeDiagnostics } from "./upgrade-status.ts";
 
 /** The serving manager, as far as this host knows. */
 export function servingNode({ manager, node, session, replica }: Agent): NodeRow | undefined {
@@ -27,7 +27,7 @@ export interface Settings {
   readonly nodeName: string;
   readonly clock: Clock;
   readonly etcd?: { readonly lastError: Diagnostic | null };
-  readonly features?: readonly Feature[];
+  readonly version: string;
 }
 
 const warningIf = (code: Code, reason: Said | null | undefined): Diagnostic[] => (reason ? [diagnostic(code)`${reason}`] : []);
@@ -39,12 +39,13 @@ const removeIfGone = (who: string, name: string): Phrase => say`If ${who} is gon
 export function statusOf(agent: Agent | null, damage: Phrase | null, settings: Settings): ClusterStatus {
   const alone = { clusterId: "", nodeId: "", role: "", nodes: 0, managers: 0, follows: "", revision: 0, currentAt: "" } as const;
   if (agent === null)
-    return { state: "alone", ...alone, warnings: warningIf("membership-invalid", damage), notes: [], managerAddresses: [], needs: [] };
+    return { state: "alone", ...alone, warnings: warningIf("membership-invalid", damage), notes: [], managerAddresses: [] };
   const { replica, session, membership } = agent;
   const nodes = [...replica.nodes.values()];
   const managers = joinAddresses(agent);
   const paths = agent.liveness?.encryptedPaths() ?? [];
   const ofPorts = portDiagnostics(agent);
+  const ofUpgrade = agent.isManager && agent.isConnected ? upgradeDiagnostics(replica, settings.version) : { warnings: [], notes: [] };
   return {
     state: agent.cloneCheck.isApart ? "cut-off" : (session?.state ?? "following"),
     clusterId: membership.self.clusterId,
@@ -64,11 +65,11 @@ export function statusOf(agent: Agent | null, damage: Phrase | null, settings: S
       ...(agent.locating?.locator.warning ? [agent.locating.locator.warning] : []),
       ...pathWarnings(paths),
       ...ofPorts.warnings,
+      ...ofUpgrade.warnings,
     ],
-    notes: [...pathNotes(paths), ...ofPorts.notes],
+    notes: [...pathNotes(paths), ...ofPorts.notes, ...ofUpgrade.notes],
     // The member also remembers former managers, to find the one that serves.
     managerAddresses: managers.length > 0 ? managers : agent.managerAddresses,
-    needs: needsOf(replica, settings.features ?? FEATURES),
   };
 }
 
@@ -91,15 +92,6 @@ function joinAddresses({ replica, membership: { self } }: Agent): string[] {
     if (name === undefined) return places;
     const named = `${name}:${(outside ?? advertised)!.clusterPort}`;
     return [named, ...places.filter((place) => outside === undefined || place !== placeOf(outside))];
-  });
-}
-
-/** What has to be removed before a host can run an earlier version. */
-function needsOf(replica: Pick<Replica, "needs" | "rows">, features: readonly Feature[]): ClusterNeed[] {
-  return Object.entries(replica.needs).map(([name, what]) => {
-    const feature = features.find((one) => one.name === name);
-    const users = feature === undefined ? [] : Array.from(replica.rows(), ({ key, value }) => feature.userIn(key, value));
-    return { feature: name, what, users: users.filter((user) => user !== null).sort() };
   });
 }
 
@@ -143,11 +135,13 @@ function whyCutOff({ session, replica, isManager }: Agent): Phrase | null {
   if (session === null || session.state === "following") return null;
   const since = session.currentAt === "" ? "" : ` since ${session.currentAt}`;
   const reason = session.lastError === null ? "" : ` (${session.lastError.message})`;
+  const effect = "networks keep working, but sandboxes can't join the cluster's networks";
+  if (session.isRefused) return say`this host can't follow a manager of its cluster${since} (${effect}): ${session.lastError!}`;
   const advice =
     isManager && replica.cluster?.store === undefined
       ? remedy`If the manager that served the cluster is lost, run ${command("weft cluster recover")} on this host`
       : remedy`If the managers' addresses have changed, set one with cluster.managers, and restart the daemon`;
-  return say`this host hasn't reached a manager of its cluster${since}: networks keep working, but sandboxes can't join the cluster's networks${reason}. ${advice}`;
+  return say`this host hasn't reached a manager of its cluster${since}: ${effect}${reason}. ${advice}`;
 }
 
 function warningsOf(agent: Agent): readonly Diagnostic[] {

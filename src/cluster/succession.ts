@@ -10,18 +10,18 @@ import { waitUntil, within } from "../base/clock.ts";
 import { forbidden, unavailable, WeftError } from "../base/errors.ts";
 import { partOf } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
-import { FEATURES, namesOf, refuseLacking } from "./features.ts";
 import type { Agent } from "./member/agent.ts";
 import { type AgentOptions, ROWS } from "./member/options.ts";
 import type { SharedManager } from "./member/shared-manager.ts";
 import { becomeCopy, becomeStore, listOf } from "./member/store-role.ts";
 import { placesOf } from "./node-places.ts";
 import type { Standing } from "./protocol.ts";
+import { refuseLaterRows, thisVersion, versionRefusal } from "./protocol-number.ts";
 import type { NodeRow } from "./rows.ts";
 import { isNewerStore, stampOf } from "./store-id.ts";
 import type { LastRevision } from "./wire.ts";
 
-export interface SuccessionOptions extends Pick<AgentOptions, "store" | "wire" | "clock" | "timers" | "randomBytes" | "log" | "features"> {
+export interface SuccessionOptions extends Pick<AgentOptions, "store" | "wire" | "clock" | "timers" | "randomBytes" | "log" | "version"> {
   readonly agent: () => Agent;
   /** Stops the member, changes its rows, and starts it again. */
   readonly reopen: (change: (rows: Store) => Promise<void>) => Promise<void>;
@@ -102,10 +102,12 @@ export class Succession {
    * when the other one has said that it takes over.
    */
   async handOver(agreed?: () => void): Promise<void> {
-    const { wire, reopen, log } = this.#options;
+    const { wire, reopen, log, version } = this.#options;
     const agent = this.#options.agent();
     const manager = agent.manager!;
-    const ready = (await this.otherManagers()).filter(({ standing }) => standing.store === agent.replica.store);
+    const fits = (node: NodeRow): boolean =>
+      versionRefusal({ ...node, who: node.name }, thisVersion("this host", version), agent.replica.protocol) === null;
+    const ready = (await this.otherManagers()).filter(({ node, standing }) => standing.store === agent.replica.store && fits(node));
     const [next] = ready.sort((a, b) => b.standing.revision - a.standing.revision);
     if (next === undefined) {
       throw unavailable(
@@ -148,8 +150,7 @@ export class Succession {
 
   /** Turns this host's copy into a store that is newer than all `others`. */
   async serve(others: readonly string[]): Promise<void> {
-    const lack = refuseLacking("this host", this.#options.agent().replica.needs, namesOf(this.#options.features ?? FEATURES));
-    if (lack !== null) throw lack;
+    refuseLaterRows(this.#options.agent().replica, this.#options.version);
     await this.#options.reopen((rows) => becomeStore(rows, others, this.#options.randomBytes));
     this.#options.log.warn("this host serves the cluster instead of another manager");
   }

@@ -109,8 +109,6 @@ export interface ClusterView {
 
 /** This host's claims on the networks of projects. */
 export interface ClaimsView {
-  /** Throws if a manager doesn't support claims. */
-  require(): void;
   /** The names of the hosts that claim the network. */
   claimants(name: string): readonly string[];
   /** Returns the network's id, after this host has tried to apply the network. */
@@ -186,8 +184,6 @@ export interface FormerNameRows {
 export interface ProjectRows {
   /** Whether this host has no cluster any more, or is about to. It then has no rows. */
   readonly isLeaving: boolean;
-  /** The names of the managers that would lose these rows. While there are any, nothing is written. `feature`: for some of the rows. */
-  lackingManagers(feature?: string): readonly string[];
   /** Reports whether this host is the one manager that sets up the cluster's services. */
   isLeading(): boolean;
   /** By name. Null: the row can't be read. */

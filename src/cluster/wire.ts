@@ -12,7 +12,7 @@ import type { HostLocation, NodeId, NodeRole, NodeRow, PublicAddress } from "./r
 import type { Located } from "./sites.ts";
 
 /** Where a host is now, which its row may lack. */
-export type CurrentHost = Located & Pick<NodeRow, "id" | "number" | "clusterPort">;
+export type CurrentHost = Located & Pick<NodeRow, "id" | "number" | "clusterPort" | "features"> & { readonly version?: string };
 
 /** Where a host has reached another. */
 export type ReachedAt = Pick<PublicAddress, "address" | "clusterPort">;
@@ -75,7 +75,7 @@ export interface PeerAnswers extends HostAnswers {
   /** Where overlays reach the caller. Null: they can't. */
   callerAt(fingerprint: string): Pick<NodeRow, "addresses" | "vxlanPort"> | null;
   standing(): Standing;
-  /** Absent: this host doesn't know public addresses. */
+  /** Absent: hosts only have their own addresses, as on the loopback link. */
   readonly locating?: LocatingAnswers;
   /**
    * Lets this host serve the rows instead of the manager that asks, which has stopped changing them. Resolves when that is certain; the
@@ -167,6 +167,8 @@ export interface ReachRequest {
   /** Where this host is, with its cluster port. */
   readonly addresses: readonly string[];
   readonly port: number;
+  /** Of this host's Weft. */
+  readonly version: string;
   /** Whether the user has specified that others can't connect to this host. */
   readonly isRoaming: boolean;
   /** Whether this host leaves `port` to others on its machine. Absent: it is about to listen there. */

@@ -14,7 +14,7 @@ import type { Logger } from "../base/log.ts";
 import type { Machine } from "../base/machine.ts";
 import { parted } from "../base/phrase.ts";
 import { Cluster } from "../cluster/cluster.ts";
-import { FEATURES, type Feature } from "../cluster/features.ts";
+import { LINUX_TRAITS } from "../cluster/host-traits.ts";
 import { EtcdReconciler } from "../cluster/managed-etcd/reconciler.ts";
 import { managerAt, textOf } from "../cluster/manager-place.ts";
 import type { SharedStore } from "../cluster/rows.ts";
@@ -45,8 +45,8 @@ export const managerPlaces = ({ cluster: { managers, port } }: Pick<Config, "clu
 /** What differs between the Linux daemon and a portable one. */
 export interface ClusterIo extends Pick<OverlayProbing, "probeUdpPorts">, Pick<ListenOptions, "limitSegments"> {
   readonly machine: Machine;
-  /** What this host supports. */
-  readonly features: readonly Feature[];
+  /** See src/cluster/host-traits.ts. */
+  readonly traits: readonly string[];
   isOwnAddress(address: string): boolean;
   whereIs(address: string): ReturnType<typeof whereIs>;
   /** Returns the addresses that others could use instead of the chosen ones. */
@@ -57,7 +57,7 @@ export interface ClusterIo extends Pick<OverlayProbing, "probeUdpPorts">, Pick<L
 
 export const kernelClusterIo = (config: Config, machine: Machine): ClusterIo => ({
   machine,
-  features: FEATURES,
+  traits: LINUX_TRAITS,
   probeUdpPorts: (options) => native().probeUdpPorts(options),
   limitSegments: (fd, bytes) => native().limitSegments(fd, bytes),
   isOwnAddress,
@@ -89,7 +89,7 @@ export function createCluster(
     ...common,
     store,
     machine: io.machine,
-    features: io.features,
+    traits: io.traits,
     random: Math.random,
     wire: io.completeWire(wireTo(log, probing, { ...served, limitSegments: io.limitSegments })),
     get nodeName() {

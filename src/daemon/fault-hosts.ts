@@ -1,7 +1,6 @@
 // Connects faults with the controller's sandboxes, and with the other hosts of the cluster.
-import { forbidden, unavailable } from "../base/errors.ts";
+import { unavailable } from "../base/errors.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { FAULTS } from "../cluster/features.ts";
 import type { CnmController } from "../controller/controller.ts";
 import type { OtherHosts } from "../faults/across-hosts.ts";
 import type { Sandboxes } from "../faults/faults.ts";
@@ -32,8 +31,6 @@ export function otherHosts(cluster: Cluster, nodeName: () => string): OtherHosts
     async connect(id) {
       const node = cluster.node(id);
       if (node === undefined) throw unavailable("it has left the cluster");
-      if (!node.features?.includes(FAULTS))
-        throw forbidden("its version of Weft doesn't support faults between hosts: install this host's version there");
       const { place, identity } = cluster.calledHosts().find((one) => one.id === id)!;
       if (place === null) throw unavailable("this host can't connect to it, for example because of a NAT: use sandboxes on other hosts");
       const { connectPeer } = await import("../api/hosts/client.ts");

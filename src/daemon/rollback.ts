@@ -3,11 +3,13 @@
 //   unpack the copy ─> name what would be lost, and ask ─> carry over how far manual keys were used ─> rename it to the store
 //
 // Only the rename changes the store, so the command can be interrupted and repeated. The caller has the lock on the state directory.
+
 import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { gunzipSync } from "node:zlib";
 import { forbidden, notFound, WeftError } from "../base/errors.ts";
+import { upgradeStateOf } from "../cluster/upgrade-status.ts";
 import type { ConfirmRollback } from "../config/defaults.ts";
 import { CLUSTER_ROWS_PREFIX, ESP_HAND_PREFIX } from "../store/keys.ts";
 import { openLmdbStore, STORE_FILE } from "../store/lmdb.ts";
@@ -32,9 +34,9 @@ async function entriesIn(path: string): Promise<Entries> {
 }
 
 function refuseUpgradedCluster(now: Entries): void {
-  const needs = now.get(`${CLUSTER_ROWS_PREFIX}meta/needs`);
-  const hosts = [...now.keys()].filter((key) => key.startsWith(`${CLUSTER_ROWS_PREFIX}node/`));
-  if (hosts.length < 2 || !isObject(needs) || !("protocol-2" in needs)) return;
+  const rows = [...now].filter(([key]) => key.startsWith(CLUSTER_ROWS_PREFIX));
+  const { isFinished, hasOtherHosts } = upgradeStateOf(rows.map(([key, value]) => ({ key: key.slice(CLUSTER_ROWS_PREFIX.length), value })));
+  if (!isFinished || !hasOtherHosts) return;
   throw forbidden(
     "this host can't go back, because all hosts of its cluster are upgraded, and now refuse the previous release: keep this version, and start the daemon again",
   );

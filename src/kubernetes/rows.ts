@@ -3,7 +3,8 @@
 import { createHash } from "node:crypto";
 import { memo } from "../base/memo.ts";
 import { shortId } from "../base/text.ts";
-import { DIRECT } from "../cluster/features.ts";
+import { DIRECT } from "../cluster/host-traits.ts";
+import { PROTOCOL_WORD } from "../cluster/protocol-number.ts";
 import type { EndpointRow, NodeId, NodeRow, RangeRow } from "../cluster/rows.ts";
 import { formatAddress } from "../net/address.ts";
 import { macFromNumber, macToNumber } from "../net/mac.ts";
@@ -91,10 +92,11 @@ export function nodeRows(node: NodeObject, { vxlanPort }: PodNetworkSettings, is
   const flannel = !isOwn && isOfFlannel(node) ? flannelOf(node) : null;
   const addresses = [...new Set([...(flannel?.addresses ?? []), ...node.addresses])];
   if (addresses.length === 0) return [];
-  const row = (id: NodeId, number: number, own: readonly string[], features: readonly string[]): NodeRow => ({
+  const row = (id: NodeId, number: number, own: readonly string[], traits: readonly string[]): NodeRow => ({
     ...{ id, number, name, role: "worker", availability: "active", labels: { ...labels } },
     ...{ addresses: [...own], vxlanPort, clusterPort: 0, fingerprints: [], publicKey: "", exchangeKey: "", version: "" },
-    ...{ features: [...features], joinedAt: "" },
+    // Nodes exchange nothing, so none ever awaits an upgrade.
+    ...{ features: [PROTOCOL_WORD, ...traits], joinedAt: "" },
   });
   // flannel's VXLAN doesn't accept plain packets.
   if (flannel?.type !== "vxlan") return [row(nodeId(name), nodeNumber(name), addresses, [DIRECT])];

@@ -39,7 +39,7 @@ function portNotes({ services }: Pick<Controller, "services">, nat: Pick<HostNat
   return [diagnostic("portable-cluster-ports")`this portable host doesn't open the published ports of service ${someOf(names)}: ${advice}`];
 }
 
-/** A manager of an earlier version doesn't know that it mustn't promote a portable host. */
+/** Managers don't promote such a host, but a backup of any cluster can be restored on it. */
 function managerWarnings(cluster: Pick<Cluster, "self" | "otherNodes" | "node">): Diagnostic[] {
   if (!cluster.self?.isManager || cluster.otherNodes().every(isPortable)) return [];
   const advice = remedy`run ${command(`weft node demote ${cluster.node(cluster.self.id)?.name}`)} on a Linux manager`;

@@ -6,7 +6,6 @@ import {
   DOMAINS_MAX,
   type Domain,
   domainText,
-  hasLaterOptions,
   isSamePlace,
   isWildcard,
   leadsToMembers,
@@ -71,21 +70,8 @@ export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, 
   return undefined;
 }
 
-/**
- * Weft 0.3.0 reads a service whose domains have later options, and ignores those. So such a service also has this password, which nobody
- * knows. After a downgrade, it keeps the site closed. No real user can have the name.
- */
-const LOCK = { user: "(needs a newer Weft)", hash: `$2b$04$${".".repeat(53)}` };
-
 /** The passwords for all domains of the service: bcrypt hashes, by user. */
-export function passwordsOf({ passwords = {} }: Pick<ServiceRecord, "passwords">): Record<string, string> {
-  const { [LOCK.user]: _, ...real } = passwords;
-  return real;
-}
-
-/** The field `passwords` of a service with these domains. */
-export const storedPasswords = (passwords: Record<string, string>, domains: readonly Domain[]): Record<string, string> =>
-  domains.some(hasLaterOptions) ? { ...passwords, [LOCK.user]: LOCK.hash } : passwords;
+export const passwordsOf = ({ passwords = {} }: Pick<ServiceRecord, "passwords">): Readonly<Record<string, string>> => passwords;
 
 export const hasPasswords = (service: Pick<ServiceRecord, "passwords">): boolean => Object.keys(passwordsOf(service)).length > 0;
 

@@ -350,7 +350,7 @@ export interface ServiceRecord {
   readonly ports: readonly PublishedPort[];
   /** The names that lead to it through the front door. Absent: none. */
   readonly domains?: readonly ServiceDomain[];
-  /** Visitors of its domains need one of these passwords: bcrypt hashes, by user. Read it with `passwordsOf`. */
+  /** Visitors of its domains need one of these passwords: bcrypt hashes, by user. */
   readonly passwords?: Readonly<Record<string, string>>;
   readonly auth?: ForwardAuth;
   /** Set if a command gave it its first domain under 0.8.0 or later. For services of labels, the claims have this field. */

@@ -30,7 +30,8 @@ export async function verifyRows(store: Store, wanted: ReadonlyMap<string, Json>
   );
 }
 
-function* inGroups(puts: readonly Put[]): Generator<Put[]> {
+/** Splits the rows into groups that each fit into a transaction. */
+export function* inGroups(puts: readonly Put[]): Generator<Put[]> {
   let [group, bytes]: [Put[], number] = [[], 0];
   for (const put of puts) {
     const size = put.key.length + Buffer.byteLength(JSON.stringify(put.value));

@@ -82,11 +82,7 @@ it("names the policies that another host changes among the events", async () => 
   expect(await events()).toEqual([...created, "create web-to-db-5433 shop", "remove web-to-db-5433 shop"]);
 });
 
-it("has a need as long as there is a policy", async () => {
-  const needs = async (): Promise<string[]> =>
-    ((await a!.json("cluster", "status")).Needs as { Feature: string }[]).map(({ Feature }) => Feature);
-  expect(await needs()).toEqual(["policies"]);
+it("opens again on all hosts when its policies are removed", async () => {
   await a!.must("policy", "rm", "app-web-to-db-5432", "other-to-192.0.2.77-80");
-  expect(await needs()).toEqual([]);
   await eventually("other reaches db again", async () => (await ask(b!, "other", "db:5432"))[0] === "yes");
 });

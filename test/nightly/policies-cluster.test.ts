@@ -80,6 +80,4 @@ it("shares the options of a network", async () => {
   ] as const)
     await daemon.must("sandbox", "create", "--network", "cell", name);
   expect(await ask(b!, "c2", "c1:5432")).toEqual([REFUSED]);
-  const needs = ((await a!.json("cluster", "status")).Needs as { Feature: string }[]).map(({ Feature }) => Feature);
-  expect(needs.sort()).toEqual(["egress", "ingress"]);
 });

@@ -1,4 +1,4 @@
-// A manager of an earlier version may promote a portable host, which then says so.
+// A portable host may become a manager of Linux hosts through a backup, and then says so.
 import { expect, it } from "vitest";
 import { portableWarnings } from "../../src/portable/warnings.ts";
 import { expectRemedy } from "../support/diagnostics.ts";

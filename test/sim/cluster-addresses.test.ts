@@ -132,12 +132,12 @@ describe("a worker that is cut off at a new address", () => {
   });
 });
 
-it("leaves the address of another card that an earlier version has kept", async () => {
+it("leaves the address of another card if its home is unknown", async () => {
   await begin(false);
   const host = hosts[1]!;
   const directory = new MemoryStore(host.store);
-  const { home: _, ...self } = (await directory.get(CLUSTER_SELF_KEY))!.value as unknown as StoredSelf;
-  await directory.commit({ puts: [{ key: CLUSTER_SELF_KEY, value: { ...self, addresses: [`${CARD}2`] } as unknown as Json }] });
+  const self = (await directory.get(CLUSTER_SELF_KEY))!.value as unknown as StoredSelf;
+  await directory.commit({ puts: [{ key: CLUSTER_SELF_KEY, value: { ...self, home: null, addresses: [`${CARD}2`] } as unknown as Json }] });
   const before = known();
   await world.finish("the start", host.start(directory));
   await world.time.pass(60_000);

@@ -1,16 +1,18 @@
 // A host that may not deploy never gets a project's visitors or checks logins, unless it was admitted at the upgrade. Hosts publish
-// whatever they like while administrators change services and permissions, and managers crash and change their version. Every revision of
-// the store is checked, without the product's functions.
+// whatever they like while administrators change services and permissions, and managers crash. Every revision of the store
+// is checked, without the product's functions.
+
 import { describe, expect, it } from "vitest";
 import { WeftError } from "../../src/base/errors.ts";
-import { FEATURES, namesOf } from "../../src/cluster/features.ts";
+import { asPublished } from "../../src/cluster/deploy.ts";
 import { Manager, type ManagerOptions } from "../../src/cluster/manager/manager.ts";
 import type { ManagerLink } from "../../src/cluster/protocol.ts";
 import { Replica } from "../../src/cluster/replica.ts";
 import type { EndpointRow, NodeRow } from "../../src/cluster/rows.ts";
 import type { ServiceRecord } from "../../src/records/records.ts";
+import type { Json } from "../../src/store/store.ts";
 import { endpointRow, hostRequest, overlayRecord, TestCluster } from "../support/fakes/cluster.ts";
-import { memberOf, serviceRow, site, WITHOUT_DEPLOY } from "../support/fakes/deploy-cluster.ts";
+import { memberOf, serviceRow, site } from "../support/fakes/deploy-cluster.ts";
 import { random } from "../support/random.ts";
 import { World } from "../support/sim/cluster-world.ts";
 import { SimProcess } from "../support/sim/sim-process.ts";
@@ -33,7 +35,8 @@ class Story {
   readonly trusted = new Set<string>();
   readonly violations: string[] = [];
   readonly counts = { withheld: 0, admitted: 0, restored: 0 };
-  hasEarlierManager = true;
+  /** Whether the rows still have to be turned into those of a release without the rule. */
+  isBeforeUpgrade = true;
   readonly #managers: { manager: Manager; process: SimProcess }[] = [];
   readonly #busy = new Set<Promise<unknown>>();
   readonly #isShared: boolean;
@@ -52,13 +55,14 @@ class Story {
   async begin(): Promise<void> {
     const process = new SimProcess(() => {});
     this.world.etcd.open("", new SimProcess(() => {})).watch("", (changes) => {
-      if (this.admitted === null && changes.some(({ key }) => key === "meta/deploy")) this.admitted = this.#memberships();
+      if (this.admitted === null && !this.isBeforeUpgrade && changes.some(({ key, deleted }) => key === "meta/deploy" && !deleted))
+        this.admitted = this.#memberships();
       const rows = changes.map(({ key, value, deleted }) => ({ key, value: deleted ? null : value }));
       const { endpoints } = this.rows.apply({ store: "", revision: changes[0]!.revision, complete: false, rows, ring: null });
       this.counts.restored += endpoints.filter(({ before, after }) => before?.withheld?.member && after?.member).length;
-      if (this.admitted !== null && !this.hasEarlierManager) this.check();
+      if (this.admitted !== null) this.check();
     });
-    const cluster = await this.world.finish("init", TestCluster.found([NETWORK], { ...this.#place(process), features: WITHOUT_DEPLOY }));
+    const cluster = await this.world.finish("init", TestCluster.found([NETWORK], this.#place(process)));
     this.#options = cluster.options;
     this.#managers.push({ manager: cluster.manager, process });
     this.hosts.push(cluster.first);
@@ -72,21 +76,27 @@ class Story {
     );
   }
 
-  /** Kills the managers, and starts them with this version or an earlier one. */
-  async restart(isEarlier: boolean): Promise<void> {
+  /** Kills the managers, and starts them again. The first time is the upgrade. */
+  async restart(): Promise<void> {
     for (const { process } of this.#managers.splice(0)) process.kill();
     this.#busy.clear();
     await this.world.time.pass(1000);
-    this.hasEarlierManager ||= isEarlier;
-    const features = isEarlier ? WITHOUT_DEPLOY : FEATURES;
+    if (this.isBeforeUpgrade) await this.#removeRule();
     for (let count = this.#isShared ? 2 : 1; count > 0; count--) {
       const process = new SimProcess(() => {});
-      const manager = await this.world.finish("the start", Manager.open({ ...this.#options, ...this.#place(process), features }));
+      const manager = await this.world.finish("the start", Manager.open({ ...this.#options, ...this.#place(process) }));
       this.#managers.push({ manager, process });
     }
-    await this.world.finish("the report", this.#link(this.hosts[0]!).describe({ ...hostRequest("a", 1), features: namesOf(features) }));
     await this.world.time.pass(1000);
-    this.hasEarlierManager = isEarlier;
+  }
+
+  /** Leaves the rows as a release without the rule has stored them. */
+  async #removeRule(): Promise<void> {
+    const puts = Array.from(this.rows.withheld, ([key, row]) => ({ key, value: asPublished(row) as unknown as Json }));
+    const store = this.world.etcd.open("", new SimProcess(() => {}));
+    await this.world.finish("the old rows", store.commit({ puts, deletes: ["meta/deploy", "meta/format", "meta/needs"] }));
+    await this.world.time.pass(1000);
+    this.isBeforeUpgrade = false;
   }
 
   #link({ id }: NodeRow): ManagerLink {
@@ -142,7 +152,7 @@ class Story {
     const isRemoved = dice.chance(0.1);
     if (isRemoved) this.published.delete(plain.id);
     else this.published.set(plain.id, { ...plain, ...claims });
-    const row = { ...plain, ...claims, ...(!this.hasEarlierManager && dice.chance(0.1) && { withheld: claims }) };
+    const row = { ...plain, ...claims, ...(!this.isBeforeUpgrade && dice.chance(0.1) && { withheld: claims }) };
     this.#ask(
       this.#link(host).publish({ endpoints: isRemoved ? [] : [row], removed: isRemoved ? [plain] : [], complete: false, addresses: [] }),
     );
@@ -172,8 +182,8 @@ class Story {
     // Only managers may.
     this.#ask(this.#link(this.hosts[4]!).updateNode(this.hosts[4]!.id, { deploy: true, labelsAdd: { "weft.deploy": "on" } }));
     const claimed = { deploy: true, labels: { "weft.deploy": "on", "weft.admitted": SERVICES.join() } };
-    this.#ask(this.#link(host).describe({ ...hostRequest(host.name, host.number), ...claimed, features: ["deploy"] }));
-    if (this.hasEarlierManager) return;
+    this.#ask(this.#link(host).describe({ ...hostRequest(host.name, host.number), ...claimed }));
+    if (this.isBeforeUpgrade) return;
     const update = dice.pick([
       { deploy: true },
       { deploy: false },
@@ -227,11 +237,7 @@ describe("a host that may not deploy", () => {
     await story.begin();
     await story.run(150);
     for (let round = 0; round < 6; round++) {
-      if (round === 3) {
-        await story.restart(true);
-        await story.run(40);
-      }
-      await story.restart(false);
+      await story.restart();
       story.check();
       await story.run(150);
       // The managers may also die in the middle of requests.

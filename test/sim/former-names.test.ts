@@ -1,15 +1,10 @@
-// A name in an allowlist whose container is gone, across a cluster and with hosts of version 0.6.0.
+// A name in an allowlist whose container is gone, across a cluster.
 import { expect, it } from "vitest";
 import { FORMER_NAME_PREFIX } from "../../src/records/former-names.ts";
 import { lookUp, NOWHERE } from "../support/dns/bench-resolver.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "../support/sim/cluster-controllers.ts";
 import { SimHost } from "../support/sim/cluster-world.ts";
-import type { Version } from "../support/sim/data-stories.ts";
-import { earlierVersion } from "../support/sim/earlier-hosts.ts";
 import { SimCompose, SPANNING } from "../support/sim/sim-compose.ts";
-
-const released = await earlierVersion("0.6.0");
-const TODAY = { SimHost, startControlled };
 
 async function scene() {
   const cluster = await ControlledCluster.of(1, true);
@@ -27,12 +22,12 @@ async function scene() {
     create: (on: ControlledHost, name: string, network = "lab") =>
       run(on.controller.sandboxes.create({ name, networks: [{ network }], ...(name.startsWith("app") && { egress: ["db", "nas"] }) })),
     remove: (on: ControlledHost, name: string) => run(on.controller.sandboxes.remove(name, false)),
-    /** Crashes the host, and starts this version with its state. */
-    reboot(on: ControlledHost, version: Pick<Version, "SimHost" | "startControlled"> = TODAY): Promise<ControlledHost> {
+    /** Crashes the host, and starts it with its state. */
+    reboot(on: ControlledHost): Promise<ControlledHost> {
       const { host } = on;
       host.crash();
-      const next = new version.SimHost(cluster.world, Number(host.name.slice("host".length)));
-      return run(version.startControlled(next, cluster.world.random.bytes, host.store, true));
+      const next = new SimHost(cluster.world, Number(host.name.slice("host".length)));
+      return run(startControlled(next, cluster.world.random.bytes, host.store, true));
     },
   };
 }
@@ -99,38 +94,4 @@ it("asks no server for a short name while the host has lost its copy of the clus
   await reboot(manager);
   await cluster.compare();
   expect((await lookUp(blank, "app", "nas")).asked).toEqual(["nas"]);
-});
-
-it("remembers what it has seen under a manager of 0.6.0", async () => {
-  const { cluster, manager, create, remove, reboot } = await scene();
-  const worker = await cluster.joinWorker();
-  const earlier = await reboot(manager, released);
-  await cluster.compare();
-  await create(worker, "app");
-  await create(earlier, "db");
-  await remove(earlier, "db");
-  expect(await keysOn(earlier)).toEqual([]);
-  await expectOnlyNasOutside(await reboot(worker));
-});
-
-it("has state that 0.6.0 opens without a warning, and finds the names again afterwards", async () => {
-  const { cluster, manager, run, create, remove, reboot } = await scene();
-  const worker = await cluster.joinWorker();
-  await run(manager.controller.networks.create({ name: "gone", driver: "overlay" }));
-  for (const network of ["lab", "gone"]) {
-    await create(manager, "db", network);
-    await remove(manager, "db");
-  }
-  await create(worker, "app");
-  const earlier = [await reboot(manager, released), await reboot(worker, released)];
-  await cluster.compare();
-  for (const { controller, host } of earlier) expect([...controller.warnings(), ...host.cluster!.status().warnings]).toEqual([]);
-  await run(earlier[0]!.controller.networks.remove("gone"));
-
-  const upgraded = [await reboot(earlier[0]!), await reboot(earlier[1]!)];
-  await cluster.compare();
-  await expectOnlyNasOutside(upgraded[1]!);
-  await remove(upgraded[1]!, "app");
-  await run(upgraded[0]!.controller.networks.remove("lab"));
-  for (const host of upgraded) expect(await keysOn(host)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-// The stories and invariants of project-data.test.ts, with hosts that begin with the real version 0.5.0, and are upgraded in any order.
+// The stories and invariants of project-data.test.ts, with hosts that begin with the real version 0.7.0, and are upgraded in any order.
 import { it } from "vitest";
 import { sample } from "../support/sample.ts";
 import { seeds, simulate } from "../support/sim/data/simulation.ts";

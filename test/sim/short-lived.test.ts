@@ -2,12 +2,10 @@
 import { describe, expect, it } from "vitest";
 import { KEEPALIVE } from "../../src/api/hosts/server.ts";
 import { systemClock } from "../../src/base/clock.ts";
-import { EXPIRY, FEATURES, type Feature } from "../../src/cluster/features.ts";
+import { LINUX_TRAITS, PORTABLE_TRAITS, SHORT_LIVED as SHORT_LIVED_TRAIT } from "../../src/cluster/host-traits.ts";
 import { Expiry, NO_HEARSAY } from "../../src/cluster/manager/expiry.ts";
 import { Ledger } from "../../src/cluster/manager/ledger.ts";
-import { PORTABLE_FEATURE } from "../../src/cluster/portable-hosts.ts";
 import { RING_KEY, readRing } from "../../src/cluster/rows.ts";
-import { SHORT_LIVED_FEATURE } from "../../src/cluster/short-lived.ts";
 import { networkScope } from "../../src/records/former-names.ts";
 import { partOf } from "../../src/store/part.ts";
 import { overlayRecord } from "../support/fakes/cluster.ts";
@@ -19,7 +17,7 @@ const MINUTE_MS = 60_000;
 /** Managers need five to seven minutes, and one more with etcd. */
 const REMOVED_MS = 9 * MINUTE_MS;
 const ROWS = "cluster/rows/";
-const SHORT_LIVED = [...FEATURES, PORTABLE_FEATURE, SHORT_LIVED_FEATURE];
+const SHORT_LIVED = [...PORTABLE_TRAITS, SHORT_LIVED_TRAIT];
 const ETCD = { endpoints: ["https://192.0.2.99:2379"], authorityFile: "", certificateFile: "", keyFile: "" };
 const NETWORK = { ...overlayRecord("lab", ["10.1.0.0/24"], 4096), cluster: true };
 
@@ -32,9 +30,9 @@ async function scene({ hasProbes = true, hasEtcd = false } = {}) {
   await world.finish("start", manager.start());
   const token = await world.finish("init", manager.cluster!.init({ advertiseAddress: "", ...(hasEtcd && { store: ETCD }) }));
   await world.finish("network", manager.controller!.createNetwork(NETWORK));
-  const join = async (features: readonly Feature[] = SHORT_LIVED, name?: string): Promise<SimHost> => {
+  const join = async (traits: readonly string[] = SHORT_LIVED, name?: string): Promise<SimHost> => {
     const host = new SimHost(world, world.hosts.length + 1);
-    host.features = features;
+    host.traits = traits;
     host.nodeName = name ?? host.name;
     await world.finish("start", host.start());
     await world.finish("join", host.cluster!.join({ token, managers: [manager.address], advertiseAddress: "" }));
@@ -63,7 +61,7 @@ async function scene({ hasProbes = true, hasEtcd = false } = {}) {
 describe("a short-lived host that is gone", () => {
   it("is removed with all its rows, and no host warns, while other hosts stay", async () => {
     const { world, manager, join, pass, isMember, keys, ring } = await scene();
-    const worker = await join(FEATURES);
+    const worker = await join(LINUX_TRAITS);
     const before = { keys: await keys(), ring: await ring() };
     const host = await join();
     world.logged.length = 0;
@@ -82,7 +80,7 @@ describe("a short-lived host that is gone", () => {
     expect(added).toEqual(["guard/exposed-ring"]);
     expect(await ring()).toEqual(before.ring);
 
-    const lasting = [worker, await join([...FEATURES, PORTABLE_FEATURE]), await join([...FEATURES, SHORT_LIVED_FEATURE])];
+    const lasting = [worker, await join(PORTABLE_TRAITS), await join([...LINUX_TRAITS, SHORT_LIVED_TRAIT])];
     for (const one of lasting) one.crash();
     await pass(REMOVED_MS);
     expect(lasting.map(isMember)).toEqual([true, true, true]);
@@ -92,7 +90,7 @@ describe("a short-lived host that is gone", () => {
     const { manager, join, pass, isMember } = await scene();
     const host = await join(SHORT_LIVED, "app");
     await pass(MINUTE_MS);
-    await expect(join(FEATURES, "app")).rejects.toThrow("already has a host named app");
+    await expect(join(LINUX_TRAITS, "app")).rejects.toThrow("already has a host named app");
     host.crash();
     await pass(MINUTE_MS);
     const next = await join(SHORT_LIVED, "app");
@@ -127,9 +125,8 @@ describe("a short-lived host that is gone", () => {
 
     // Simulating all hosts for a day would take too long.
     const removed: string[] = [];
-    const expiry = new Expiry(await Ledger.open(partOf(new MemoryStore(manager.store), ROWS)), {
+    const expiry = new Expiry(await Ledger.open(partOf(new MemoryStore(manager.store), ROWS), "0.8.0"), {
       clock: systemClock,
-      isStoreShared: false,
       self: () => manager.nodeId,
       isFollowedBy: () => false,
       hearsay: () => NO_HEARSAY,
@@ -153,7 +150,7 @@ describe("a short-lived host that lives", () => {
     await outlasts();
     world.network.cut(manager.address, host.address, REMOVED_MS);
     await outlasts();
-    const worker = await join(FEATURES);
+    const worker = await join(LINUX_TRAITS);
     cut(manager, [host, worker], REMOVED_MS);
     await outlasts();
     cut(manager, [host], REMOVED_MS);
@@ -166,7 +163,7 @@ describe("a short-lived host that lives", () => {
 
   it("says so if it was removed while it was away, and can join again", async () => {
     const { world, manager, join, cut, pass, isMember } = await scene();
-    const worker = await join(FEATURES);
+    const worker = await join(LINUX_TRAITS);
     const host = await join();
     cut(host, [manager, worker], REMOVED_MS);
     await pass(REMOVED_MS + MINUTE_MS);
@@ -182,12 +179,12 @@ describe("a short-lived host that lives", () => {
 
 describe("with several managers on etcd", () => {
   // Without probes, the second manager can't know that the host follows the first.
-  async function twoManagers(features: readonly Feature[]) {
+  async function twoManagers() {
     const all = await scene({ hasProbes: false, hasEtcd: true });
-    const second = await all.join(features);
+    const second = await all.join(LINUX_TRAITS);
     await all.world.finish("promotion", all.manager.cluster!.updateNode(second.nodeId, { role: "manager" }));
     await all.pass(5000);
-    const worker = await all.join(FEATURES);
+    const worker = await all.join(LINUX_TRAITS);
     const host = await all.join();
     all.cut(worker, [all.manager], Number.POSITIVE_INFINITY);
     all.cut(host, [second], Number.POSITIVE_INFINITY);
@@ -195,19 +192,12 @@ describe("with several managers on etcd", () => {
   }
 
   it("the one that a host follows keeps the others from removing it", async () => {
-    const { host, pass, isMember } = await twoManagers(FEATURES);
+    const { host, pass, isMember } = await twoManagers();
     await pass(2 * REMOVED_MS);
     expect(isMember(host)).toBe(true);
     host.crash();
     await pass(REMOVED_MS);
     expect(isMember(host)).toBe(false);
-  });
-
-  it("none removes a host while one has an earlier version", async () => {
-    const { host, pass, isMember } = await twoManagers(FEATURES.filter(({ name }) => name !== EXPIRY));
-    host.crash();
-    await pass(REMOVED_MS);
-    expect(isMember(host)).toBe(true);
   });
 });
 
@@ -218,7 +208,7 @@ describe("a short-lived leader that stops", () => {
     const hosts = Array.from({ length: count }, (_, at) => new SimHost(world, at + 1));
     const [leader, ...standbys] = hosts as [SimHost, ...SimHost[]];
     for (const host of hosts) {
-      host.features = SHORT_LIVED;
+      host.traits = SHORT_LIVED;
       await world.finish("start", host.start());
     }
     const token = await world.finish("init", leader.cluster!.init({ advertiseAddress: "" }));

@@ -1,7 +1,7 @@
 // This host's requests to others in its cluster.
 
 import { randomBytes } from "node:crypto";
-import { forbidden, type WeftError } from "../../base/errors.ts";
+import type { WeftError } from "../../base/errors.ts";
 import type { Said } from "../../base/phrase.ts";
 import { managerAt } from "../../cluster/manager-place.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
@@ -214,7 +214,7 @@ export async function findShut(
     const { here, there } = await shutForOverlays(probing, own, other, word, { here: kinds, there: kinds }, ask);
     return [...here, ...there];
   } catch {
-    return null; // it is down, or runs an earlier version
+    return null; // it is down
   } finally {
     caller.close();
   }
@@ -265,9 +265,7 @@ export function connectPeer(address: string, identity: () => Identity, peer: Pee
         (await caller.call("peer", "FindSandboxes", { selectors: selectors.map(selectorMessage) })).found.map(({ names }) => names),
       async begin({ id, home, request }, isTrial) {
         const fault = { ...faultRequest(request), dryRun: isTrial };
-        const { supportsReset } = await caller.call("peer", "BeginFault", { id, home, fault });
-        if (request.reset && !supportsReset)
-          throw forbidden("its version of Weft can't reset connections: install this host's version there");
+        await caller.call("peer", "BeginFault", { id, home, fault });
       },
       renew: async (id) => BigInt((await caller.call("peer", "RenewFault", { id, ends: false })).full),
       end: async (id) => void (await caller.call("peer", "RenewFault", { id, ends: true })),

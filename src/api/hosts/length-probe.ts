@@ -2,7 +2,7 @@
 // packets, and many clouds drop all pings.
 //
 // The other host listens for a word, as it does for the test of its ports (overlay-probe.ts), and ignores what follows the word. So this
-// host sends one padded word for each length, and hosts of earlier versions take part too.
+// host sends one padded word for each length.
 import { randomBytes } from "node:crypto";
 import { managerAt } from "../../cluster/manager-place.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";

@@ -207,6 +207,7 @@ const currentHost = hostLocation.extend({
   clusterPort: z.int(),
   isRoaming: z.literal(true).exactOptional(),
   features: z.array(z.string()).exactOptional(),
+  version: z.string().exactOptional(),
 });
 export const currentHostOf = (text: string): CurrentHost | null =>
   text === "" ? null : read("the location of the manager", text, (value) => currentHost.parse(value));

@@ -4,6 +4,7 @@ import { unavailable, WeftError } from "../../base/errors.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
 import type { PeerAnswers } from "../../cluster/wire.ts";
 import type { ForeignFaults } from "../../faults/foreign-faults.ts";
+import { BEGIN_FAULT_FIELDS } from "../../previous-release/cluster.ts";
 import { callerOf, holderOf, isManager } from "../../trust/credentials.ts";
 import type { Handlers } from "../calls.ts";
 import { faultRequestOf } from "../fault-request.ts";
@@ -82,7 +83,7 @@ export function peerHandlers(options: PeerOptions): Handlers<typeof BETWEEN.peer
     },
     async RefusedPorts({ service, ports }) {
       const { reasons, addresses } = await answers.refusedPorts(service, portsOf(ports));
-      return { reasons, refused: Object.entries(reasons).map(([port, reason]) => `${port}: ${reason}`), addresses: [...addresses] };
+      return { reasons, addresses: [...addresses] };
     },
     UsedSubnets: async ({ subnets }) => ({ uses: [...(await answers.usedSubnets(subnets))] }),
     async Wake({ sandbox, by, ports }) {
@@ -113,7 +114,7 @@ export function peerHandlers(options: PeerOptions): Handlers<typeof BETWEEN.peer
     async BeginFault({ id, home, fault }) {
       if (faults === undefined || fault === null) throw unavailable("this host doesn't accept faults from other hosts");
       await faults.begin({ id, home, request: faultRequestOf(fault) }, fault.dryRun);
-      return { supportsReset: true };
+      return BEGIN_FAULT_FIELDS;
     },
     async RenewFault({ id, ends }) {
       if (!ends) return { full: String((await faults?.renew(id)) ?? 0n) };

@@ -7,9 +7,9 @@ import { unavailable, WeftError } from "../../base/errors.ts";
 import { render } from "../../base/phrase.ts";
 import { managerAt } from "../../cluster/manager-place.ts";
 import { overlayAddress, placeOf } from "../../cluster/node-places.ts";
+import { thisVersion, versionRefusal } from "../../cluster/protocol-number.ts";
 import type { HostLocation, PublicAddress } from "../../cluster/rows.ts";
 import { FIRST_SITE, locationOf, siteOf } from "../../cluster/sites.ts";
-import { hasTcpFallback } from "../../cluster/tcp-fallback/streams.ts";
 import type { CurrentHost, Reach, ReachedAt, ReachRequest } from "../../cluster/wire.ts";
 import { isPrivateAddress, tryParseAddress } from "../../net/address.ts";
 import { isHostAddress } from "../../net/host-address.ts";
@@ -25,7 +25,6 @@ import { shutAtPublic } from "./public-probe.ts";
 const WORD_BYTES = 16;
 /** The alternative for a host whose ports others can't reach. */
 const OR_ROAM = "or join with --roaming, if you can't change the firewall";
-const OR_UPGRADE = "or upgrade Weft on the manager, so that TCP can replace UDP";
 const JOIN_AGAIN = "if this host needs unencrypted networks, open its ports, run `weft cluster leave`, and join again";
 
 /** What a manager has found when it called back, and what it says about itself. */
@@ -33,10 +32,15 @@ interface Knocked extends Probed {
   readonly addresses: readonly string[];
   readonly vxlanPort: number;
   readonly onlyEncrypted: boolean;
-  /** Null: its version doesn't know public addresses. */
-  readonly host: CurrentHost | null;
+  readonly host: CurrentHost;
   /** The addresses that it connected from. */
   readonly callers: ReadonlySet<string>;
+}
+
+/** Throws FORBIDDEN if this host can't work with the manager. `host` null: it is too old to describe itself. */
+function refuseVersion({ manager, version }: ReachRequest, host: CurrentHost | null): void {
+  const refusal = versionRefusal({ ...host, who: `manager ${manager}` }, thisVersion("this host", version));
+  if (refusal !== null) throw refusal;
 }
 
 async function knock(request: ReachRequest): Promise<Knocked> {
@@ -48,12 +52,13 @@ async function knock(request: ReachRequest): Promise<Knocked> {
   try {
     const ask = async (at: number): Promise<string> => {
       const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port: at, word, roaming: isRoaming });
+      refuseVersion(request, currentHostOf(rest.host));
       other = rest;
       return address;
     };
     const publicPort = advertised?.clusterPort;
     const probed = await whatIsShut({ addresses, port, publicPort, word, manager, ask, callers, isRoaming, hasFreePorts });
-    return { ...probed, ...other, host: currentHostOf(other.host), callers };
+    return { ...probed, ...other, host: currentHostOf(other.host)!, callers };
   } finally {
     caller.close();
   }
@@ -71,12 +76,7 @@ async function reachedAt({ manager, authority, addresses }: ReachRequest, { id }
 
 export async function findReach(request: ReachRequest, probing: OverlayProbing): Promise<Reach> {
   const knocked = await knock(request);
-  const { host, closed = [], isTranslated } = knocked;
-  if (!hasTcpFallback(host ?? undefined)) {
-    const { bypassed = [], ...reach } = await reachAfter(request, knocked, probing);
-    const isUdpClosed = bypassed.length > 0 || (reach.shut.length > 0 && closed.includes("UDP") && !closed.includes("TCP"));
-    return { ...reach, shut: [...reach.shut, ...bypassed, ...(isUdpClosed ? [OR_UPGRADE] : [])] };
-  }
+  const { closed = [], isTranslated } = knocked;
   const isTcpClosed = closed.includes("TCP");
   // Nothing is expected to come in through a NAT, unless the user has said so.
   const isAsExpected = closed.length === 0 || (isTcpClosed && (isTranslated || request.advertised !== undefined));
@@ -91,14 +91,10 @@ export async function findReach(request: ReachRequest, probing: OverlayProbing):
 
 /** `bypassed` has the closed UDP ports for overlays. */
 async function reachAfter(request: ReachRequest, knocked: Knocked, probing: OverlayProbing): Promise<Reach> {
-  const { manager, authority, addresses, advertised } = request;
+  const { authority, addresses, advertised } = request;
   const { host, isTranslated } = knocked;
-  if (host === null && advertised !== undefined)
-    return refused([
-      `manager ${manager} runs a version of Weft that doesn't support public addresses: upgrade it, or leave out --advertise-address`,
-    ]);
-  const reached = host && (await reachedAt(request, host));
-  if (host === null || reached === null || !isHostAddress(reached.address)) return await directReach(request, knocked, probing);
+  const reached = await reachedAt(request, host);
+  if (reached === null || !isHostAddress(reached.address)) return await directReach(request, knocked, probing);
   const own = overlayAddress(addresses, host.addresses);
   if (own === null) return refused([whyNoCommonFamily(addresses, host.addresses)!]);
   const isOwnPlace = host.addresses.includes(reached.address);
@@ -197,16 +193,13 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
   const address = overlayAddress(addresses, knocked.addresses)!;
   // The manager connects to the address from which this host's calls come, which may be a temporary IPv6 address.
   const own = [...(isRoaming ? [] : [seen]), ...addresses].find((one) => isIpv6(one) === isIpv6(address))!;
-  const port = knocked.host?.clusterPort ?? managerAt(manager, 0).port;
+  const port = knocked.host.clusterPort;
   const direct = new Caller(placeOf({ address, clusterPort: port }), () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES).toString("hex");
   // Only ESP crosses a NAT, and only as replies.
   const kinds = knocked.onlyEncrypted || isRoaming ? (["encrypted"] as const) : (["plain", "encrypted"] as const);
   const needs = { here: isRoaming ? [] : kinds, there: kinds };
-  const remedy = knocked.host === null ? UPGRADE : BY_PUBLIC;
-  // Managers that don't know public addresses can't only listen.
-  const onlySends = isRoaming && knocked.host !== null;
-  const probe = onlySends ? { publicProbe: { ports: [], listens: true } } : { vxlanPort: probing.vxlanPort };
+  const probe = isRoaming ? { publicProbe: { ports: [], listens: true } } : { vxlanPort: probing.vxlanPort };
   const name = `manager ${address}`;
   try {
     const ask = async () =>
@@ -214,10 +207,10 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
         const isAway = error instanceof WeftError && error.code === "UNAVAILABLE" && !manager.startsWith(`${bracketed(address)}:`);
         if (!isAway) throw error;
         throw unavailable(
-          `this host reaches the manager at ${manager}, but not at ${address}, where the cluster has it (${error.message}): the manager is behind a NAT or a firewall. ${remedy}, or allow TCP and UDP to ${address}`,
+          `this host reaches the manager at ${manager}, but not at ${address}, where the cluster has it (${error.message}): the manager is behind a NAT or a firewall. Join through its public address, or allow TCP and UDP to ${address}`,
         );
       });
-    if (onlySends) {
+    if (isRoaming) {
       const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask);
       return { shut: [], bypassed: closed.map((one) => render(one)), isRoaming };
     }
@@ -232,6 +225,3 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
     direct.close();
   }
 }
-
-const UPGRADE = "Upgrade Weft there, so that it can use its public address";
-const BY_PUBLIC = "Join through its public address";

@@ -9,10 +9,10 @@ import { canonicalAddress } from "../../net/address.ts";
 import type { Json } from "../../store/store.ts";
 import { isSigned } from "../../trust/authority.ts";
 import { withDeploy } from "../deploy.ts";
-import { refuseLacking } from "../features.ts";
 import { managerAddresses } from "../node-places.ts";
 import { refusePortableManager } from "../portable-hosts.ts";
 import { type Admission, type JoinRequest, type ManagerSecrets, signedPart } from "../protocol.ts";
+import { type Versioned, versionRefusal } from "../protocol-number.ts";
 import { newHexId, type RandomBytes } from "../random-id.ts";
 import type { Replica } from "../replica.ts";
 import {
@@ -31,7 +31,7 @@ import {
   tokenKey,
 } from "../rows.ts";
 import { asksToBeShortLived } from "../short-lived.ts";
-import { acceptableLocation, FEATURES_MAX, isHostName, isWord, refuseHostName } from "../texts.ts";
+import { acceptableLocation, FEATURES_MAX, isHostName, isWord, refuseHostName, shortened } from "../texts.ts";
 import { holdersOf, othersAt, ownAddresses, without } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
 import { conflictsWith } from "./networks.ts";
@@ -69,11 +69,20 @@ export const refuseRoaming = (name: string, port: number, then: string): WeftErr
 
 export const refuseToken = (reason: string): WeftError => new WeftError("PERMISSION_DENIED", `this host can't join: ${reason}`);
 
-export async function admit(ledger: Ledger, tokens: Tokens, options: AdmissionOptions, request: JoinRequest): Promise<Admission> {
+/** `manager`: the host that admits. */
+export async function admit(
+  ledger: Ledger,
+  tokens: Tokens,
+  options: AdmissionOptions,
+  manager: Versioned,
+  request: JoinRequest,
+): Promise<Admission> {
   const { replica } = ledger;
   const away = await awayHolders(replica, request, options);
   const place = () => {
     const token = tokens.valid(request.secret, (used) => earlierAttempt(ledger, request, used)?.isRepeated === true, refuseToken);
+    const refusal = versionRefusal({ ...request, who: `host ${shortened(request.name)}` }, manager, replica.protocol);
+    if (refusal !== null) throw refusal;
     const { before, isRepeated } = earlierAttempt(ledger, request, token) ?? { before: undefined, isRepeated: false };
     if (request.isRoaming && request.location?.public === undefined && token.role === "manager")
       throw refuseRoaming(request.name, request.clusterPort, "join again. Or let it join as a worker");
@@ -204,8 +213,6 @@ function freeName(replica: Replica, wanted: string): string {
 
 /** `before` is the host itself, if it asks again. `away`: hosts that don't block this one. */
 function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | undefined, away: ReadonlySet<NodeId>): void {
-  const lack = refuseLacking(`host ${request.name}`, replica.needs, request.features ?? []);
-  if (lack !== null) throw lack;
   const counts = ({ id }: NodeRow): boolean => id !== before?.id && !away.has(id);
   // Parallel jobs often have the same name, and get numbers.
   const isFellowJob = ({ isShortLived }: NodeRow): boolean => isShortLived === true && asksToBeShortLived(request.features);
@@ -223,19 +230,9 @@ function checkFits(replica: Replica, request: JoinRequest, before: NodeRow | und
       `${address} is the address of host ${name}: choose another with --advertise-address. If that host is gone for good, run \`weft node rm --force ${name}\` on a manager`,
     );
   }
-  checkVersion([...replica.managers.values()].find(counts), request.version);
   const conflicts = request.networks.flatMap((network) => conflictsWith(replica.networks.values(), network));
   if (conflicts.length === 0) return;
   throw forbidden(
     `this host's networks conflict with the cluster's: ${conflicts.map(({ message }) => message).join("; ")}. Remove them from this host first`,
-  );
-}
-
-const majorOf = (version: string): string => version.split(".", 1)[0]!;
-
-function checkVersion(manager: NodeRow | undefined, version: string): void {
-  if (manager === undefined || majorOf(manager.version) === majorOf(version)) return;
-  throw forbidden(
-    `this host has version ${version} of Weft, and manager ${manager.name} has ${manager.version}: hosts of one cluster need the same major version`,
   );
 }

@@ -3,7 +3,7 @@
 //   a host publishes a row          `member`, `project` and `composeName` move into its field `withheld`, which no host acts on
 //   a service or a host changes     the rows that this concerns are corrected in the same transaction, in either direction
 //
-// So the rule binds hosts of all versions, and they needn't publish again. It holds once the row meta/deploy exists (deploy-review.ts).
+// So the rule binds hosts whatever they do, and they needn't publish again.
 import { isDeepStrictEqual } from "node:util";
 import type { Id, ServiceRecord } from "../../records/records.ts";
 import type { Json } from "../../store/store.ts";
@@ -21,14 +21,9 @@ import {
   SERVICE_PREFIX,
   type ServiceRow,
 } from "../rows.ts";
-import type { Changes } from "./needs.ts";
+import type { Changes } from "./changes.ts";
 
 export type Row = readonly [key: string, value: Json];
-
-interface Rows {
-  readonly replica: Replica;
-  has(key: string): boolean;
-}
 
 interface Services {
   readonly all: ReadonlyMap<Id, ServiceRecord>;
@@ -126,9 +121,7 @@ export class Rule {
  * Returns the changes with the rule applied. `isAtomic`: they also correct the other rows. A host that keeps publishing could hold that up
  * forever, so later attempts leave it to deploy-review.ts.
  */
-export function withDeployRule(rows: Rows, changes: Changes, isAtomic: boolean): Changes {
-  if (!rows.has(DEPLOY_KEY)) return changes;
-  const { replica } = rows;
+export function withDeployRule(replica: Replica, changes: Changes, isAtomic: boolean): Changes {
   const [puts, deletes, checks] = [new Map(changes.puts), [...changes.deletes], new Set(changes.checks)];
   const changed = new Map([...puts, ...deletes.map((key): Row => [key, null])]);
   const rule = new Rule(replica, changed);

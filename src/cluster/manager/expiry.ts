@@ -9,7 +9,6 @@
 // believe that the fault isn't here: the host has closed its connection, as the kernel does for a process that ends, or this manager is
 // in touch with half of the other hosts. Without either, it waits for a day.
 import type { Clock } from "../../base/clock.ts";
-import { EXPIRY } from "../features.ts";
 import { ABSENT_PREFIX, absentGuard, type NodeId, type NodeRow, nodeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
 
@@ -25,7 +24,6 @@ export const NO_HEARSAY: Hearsay = { living: new Map(), isReliable: false };
 
 export interface ExpiryOptions {
   readonly clock: Clock;
-  readonly isStoreShared: boolean;
   readonly self: () => NodeId | null;
   readonly isFollowedBy: (id: NodeId) => boolean;
   readonly hearsay: () => Hearsay;
@@ -71,20 +69,19 @@ export class Expiry {
   }
 
   async check(): Promise<void> {
-    const { self, isFollowedBy, hearsay, isStoreShared } = this.#options;
-    const { nodes, managers } = this.#ledger.replica;
+    const { self, isFollowedBy, hearsay } = this.#options;
+    const { nodes } = this.#ledger.replica;
     const others = [...nodes.values()].filter(({ id }) => id !== self());
     const absent = new Set(others.filter(({ id, isShortLived }) => isShortLived && !isFollowedBy(id)).map(({ id }) => id));
     for (const id of this.#absences.keys()) if (!absent.has(id)) this.#absences.delete(id);
     await this.#deleteMarks();
-    // A manager of an earlier version wouldn't delete the marks of the hosts that follow it.
-    if (absent.size === 0 || (isStoreShared && [...managers.values()].some(({ features }) => !features?.includes(EXPIRY)))) return;
+    if (absent.size === 0) return;
     const heard = hearsay();
     const isInTouch = this.#isInTouch(others, heard);
     for (const id of absent) await this.#count(id, heard.living.has(id), isInTouch);
   }
 
-  /** Deletes those of hosts that follow this manager, and those that a manager of an earlier version has left behind. */
+  /** Deletes those of hosts that follow this manager, and of hosts that are no longer members. */
   async #deleteMarks(): Promise<void> {
     const ledger = this.#ledger;
     const isVoid = (id: NodeId): boolean => this.#options.isFollowedBy(id) || id === this.#options.self() || !ledger.has(nodeKey(id));

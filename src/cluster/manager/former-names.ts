@@ -15,7 +15,7 @@ import {
   SERVICE_PREFIX,
   type ServiceRow,
 } from "../rows.ts";
-import type { Changes } from "./needs.ts";
+import type { Changes } from "./changes.ts";
 
 interface Rows {
   readonly replica: Replica;

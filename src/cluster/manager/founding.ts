@@ -1,18 +1,24 @@
 // The first rows of a new cluster: its only host, and the networks, addresses and endpoints that the host already has.
+
 import { alreadyExists } from "../../base/errors.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { NetworkRecord } from "../../records/records.ts";
+import { FORMAT } from "../../store/migrations/index.ts";
 import type { Json, Put, Store } from "../../store/store.ts";
 import type { NetworkAddress } from "../protocol.ts";
+import { CURRENT_NEEDS } from "../protocol-number.ts";
 import { newHexId } from "../random-id.ts";
 import {
   addressKey,
   CLUSTER_KEY,
   type ClusterRow,
+  DEPLOY_KEY,
   type EndpointRow,
   endpointKey,
+  FORMAT_KEY,
   GOSSIP_KEYS,
+  NEEDS_KEY,
   type NodeId,
   type NodeRow,
   networkClaimsKey,
@@ -70,6 +76,9 @@ export async function found(store: Store, options: AdmissionOptions, first: Foun
     puts: [
       put(STORE_KEY, { id: newHexId(randomBytes) }),
       put(CLUSTER_KEY, cluster),
+      put(NEEDS_KEY, CURRENT_NEEDS),
+      put(FORMAT_KEY, FORMAT),
+      put(DEPLOY_KEY, {}),
       put(nodeKey(id), node),
       put(RING_KEY, turned(null, GOSSIP_KEYS, createdAt, randomBytes)),
       ...first.networks.map((network) => put(networkKey(network.id), network)),

@@ -4,9 +4,10 @@
 
 import { notFound, unavailable, WeftError } from "../../base/errors.ts";
 import { CLAIM_PREFIX, PROJECT_PREFIX } from "../../projects/records.ts";
+import { FORMAT, migrateRows } from "../../store/migrations/index.ts";
 import type { Change, Check, Entry, Json, Store } from "../../store/store.ts";
-import { DEPLOY, FEATURES, type Feature } from "../features.ts";
 import type { FollowRequest, RowChange } from "../protocol.ts";
+import { CURRENT_NEEDS, refuseLaterRows } from "../protocol-number.ts";
 import { Replica } from "../replica.ts";
 import {
   ADDRESS_PREFIX,
@@ -14,6 +15,7 @@ import {
   DELETIONS_GUARD,
   DEPLOY_KEY,
   ENDPOINT_PREFIX,
+  FORMAT_KEY,
   GONE_PREFIX,
   IN_USE_PREFIX,
   NEEDS_KEY,
@@ -26,17 +28,13 @@ import {
   STORE_KEY,
   type StoreMark,
 } from "../rows.ts";
+import type { Changes } from "./changes.ts";
 import { withDeployRule } from "./deploy-rule.ts";
 import { withFormerNames } from "./former-names.ts";
 import { type Changed, Journal } from "./journal.ts";
-import { withNeeds } from "./needs.ts";
 import { isPast, type Openings, opened, readOpenings } from "./store-openings.ts";
 
-export interface Plan<T> {
-  /** Keys of rows, existing or not, that must not have changed. Deleted rows are checked anyway. */
-  readonly checks: Iterable<string>;
-  readonly puts: Iterable<readonly [key: string, value: Json]>;
-  readonly deletes: Iterable<string>;
+export interface Plan<T> extends Changes {
   /** What the change returns once it is committed. */
   readonly result: T;
 }
@@ -69,26 +67,30 @@ export class Ledger {
   #openings: Openings = [];
   /** Whether other managers write to the store too. */
   readonly #isShared: boolean;
-  readonly #features: readonly Feature[];
+  /** Whether the store has what the migrations of several rows require. */
+  #isMigrated = false;
   #isSealed = false;
   #mark: StoreMark = { id: "" };
   #stopWatching = (): void => {};
 
-  private constructor(store: Store, isShared: boolean, features: readonly Feature[]) {
+  private constructor(store: Store, isShared: boolean) {
     this.#store = store;
-    this.#features = features;
     this.#isShared = isShared;
   }
 
-  /** `opening`: see store-openings.ts. Null: several managers share the store, which counts the revisions for all of them. */
-  static async open(store: Store, opening: string | null = null, features: readonly Feature[] = FEATURES): Promise<Ledger> {
-    const ledger = new Ledger(store, opening === null, features);
+  /**
+   * Throws FORBIDDEN if the rows are those of a later release than `version`, which is this host's. `opening`: see store-openings.ts. Null:
+   * several managers share the store, which counts the revisions for all of them.
+   */
+  static async open(store: Store, version: string, opening: string | null = null): Promise<Ledger> {
+    const ledger = new Ledger(store, opening === null);
     // Commits made while the rows are read must be neither missed nor overwritten by older rows.
     const early: (readonly Change[])[] = [];
     let receive = (changes: readonly Change[]): void => void early.push(changes);
     ledger.#stopWatching = store.watch("", (changes) => receive(changes));
     try {
       await ledger.#read(opening);
+      refuseLaterRows(ledger.replica, version);
     } catch (error) {
       ledger.close();
       throw error;
@@ -97,17 +99,14 @@ export class Ledger {
     for (const changes of early) if (changes[0]!.revision > ledger.revision) receive(changes);
     // If this isn't stored, for example because the disk is full, hosts compare all rows at the next opening.
     if (opening !== null) await store.commit({ puts: [{ key: OPENINGS_KEY, value: ledger.#openings }] }).catch(() => {});
+    // Otherwise the first change tries again.
+    await ledger.#migrate().catch(() => {});
     return ledger;
   }
 
   /** The store's own description. */
   get mark(): StoreMark {
     return this.#mark;
-  }
-
-  /** Whether this host's version has the rule of deploy-rule.ts. */
-  get knowsDeploy(): boolean {
-    return this.#features.some(({ name }) => name === DEPLOY);
   }
 
   get storeId(): string {
@@ -200,21 +199,39 @@ export class Ledger {
     this.#isSealed = false;
   }
 
-  /**
-   * Commits the plan, and computes it again whenever another commit comes first. Errors thrown by `plan` are passed on. Throws FORBIDDEN if
-   * a host can't do what the plan needs.
-   */
+  /** Commits the plan, and computes it again whenever another commit comes first. Errors thrown by `plan` are passed on. */
   async change<T>(plan: () => Plan<T>): Promise<T> {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const current = plan();
-      const judged = this.knowsDeploy ? withDeployRule(this, current, attempt < ATOMIC_ATTEMPTS) : current;
-      if (await this.commit(withNeeds(this.#features, this, withFormerNames(this, judged)))) return current.result;
+      const changes = withFormerNames(this, withDeployRule(this.replica, current, attempt < ATOMIC_ATTEMPTS));
+      if (!this.#isMigrated && [...changes.puts, ...changes.deletes].length > 0) await this.#migrate();
+      else if (await this.commit(changes)) return current.result;
     }
-    throw unavailable(`other hosts are changing the cluster state in ${this.#store.description} too quickly: try again`);
+    throw this.#tooBusy();
+  }
+
+  #tooBusy(): WeftError {
+    return unavailable(`other hosts are changing the cluster state in ${this.#store.description} too quickly: try again`);
+  }
+
+  /** Stores the migrations that concern several rows. Those of single rows wait for the end of the upgrade (upgrade.ts). */
+  async #migrate(): Promise<void> {
+    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+      const { format } = this.replica;
+      const edits = format >= FORMAT ? [] : [...migrateRows(new Map(Array.from(this.#rows, ([key, { value }]) => [key, value])), format)];
+      this.#isMigrated ||= edits.length === 0;
+      if (this.#isMigrated) return;
+      await this.commit({
+        checks: edits.map(([key]) => key),
+        puts: edits.flatMap(([key, value]) => (value === undefined ? [] : [[key, value] as const])),
+        deletes: edits.flatMap(([key, value]) => (value === undefined ? key : [])),
+      });
+    }
+    throw this.#tooBusy();
   }
 
   /** Returns false, and writes nothing, if a row that the plan read has changed. */
-  async commit({ checks, puts, deletes }: Omit<Plan<unknown>, "result">): Promise<boolean> {
+  async commit({ checks, puts, deletes }: Changes): Promise<boolean> {
     const transaction = { puts: Array.from(puts, ([key, value]) => ({ key, value })), deletes: [...deletes] };
     if (transaction.puts.length + transaction.deletes.length === 0) return true;
     if (transaction.deletes.length > 0) transaction.puts.push({ key: DELETIONS_GUARD, value: null });
@@ -279,9 +296,8 @@ export class Ledger {
   /** What a damaged row must have been, if its absence would admit hosts: to the cluster, or to sites that they may not deploy. */
   #rebuilt(key: string, entries: readonly Entry[]): Entry | [] {
     if (key === DEPLOY_KEY) return { key, value: {}, revision: 0 };
-    if (key !== NEEDS_KEY) return [];
-    const used = this.#features.filter(({ userIn }) => entries.some((one) => userIn(one.key, one.value) !== null));
-    return { key, value: Object.fromEntries(used.map(({ name, what }) => [name, what])), revision: 0 };
+    const wasUpgraded = entries.some((one) => one.key === FORMAT_KEY);
+    return key === NEEDS_KEY && wasUpgraded ? { key, value: CURRENT_NEEDS, revision: 0 } : [];
   }
 
   #receive(changes: readonly Change[]): void {

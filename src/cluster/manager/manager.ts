@@ -9,7 +9,6 @@ import { command, remedy, say } from "../../diagnostics/diagnostic.ts";
 import type { Store } from "../../store/store.ts";
 import type { Successor } from "../../trust/authority.ts";
 import type { Holder } from "../../trust/credentials.ts";
-import { EXPIRY, FEATURES, type Feature, namesOf, refuseLacking } from "../features.ts";
 import { managerAddresses, placesOf } from "../node-places.ts";
 import type {
   Admission,
@@ -23,6 +22,7 @@ import type {
   Renewal,
   TokenRequest,
 } from "../protocol.ts";
+import { thisVersion, type Versioned, versionRefusal } from "../protocol-number.ts";
 import type { RandomBytes } from "../random-id.ts";
 import type { Replica } from "../replica.ts";
 import type { NodeId, NodeRow, StoreMark, TokenRow } from "../rows.ts";
@@ -48,6 +48,7 @@ import { RingRotator } from "./ring.ts";
 import { changeService } from "./services.ts";
 import { copied, Sessions } from "./sessions.ts";
 import { type HashSecret, Tokens, validTokens } from "./tokens.ts";
+import { Upgrade } from "./upgrade.ts";
 
 export type { Founded, Founder } from "./founding.ts";
 
@@ -68,8 +69,8 @@ export interface ManagerOptions {
   readonly hashSecret: HashSecret;
   /** Reports whether the host answers at the place: "192.0.2.1:7946". Absent: this manager can't ask. */
   readonly answersAt?: (place: string, node: NodeId) => Promise<boolean>;
-  /** What this host's version can do. Absent: FEATURES. */
-  readonly features?: readonly Feature[];
+  /** Of this host's Weft. */
+  readonly version: string;
 }
 
 /** What administrators see while `isBehind`. */
@@ -105,8 +106,9 @@ export class Manager {
   readonly #sessions: Sessions;
   readonly #tokens: Tokens;
   readonly #authorities: Authorities;
-  readonly #deployReview: DeployReview | null;
-  readonly #expiry: Expiry | null;
+  readonly #deployReview: DeployReview;
+  readonly #expiry: Expiry;
+  readonly #upgrade: Upgrade;
   readonly #checks: Job;
   #closed = false;
   /**
@@ -131,17 +133,12 @@ export class Manager {
 
   static async open(options: ManagerOptions): Promise<Manager> {
     const opening = options.isStoreShared ? null : Buffer.from(options.randomBytes(OPENING_BYTES)).toString("hex");
-    const { features = FEATURES } = options;
-    const ledger = await Ledger.open(options.store, opening, features);
-    const lack = refuseLacking("this host", ledger.replica.needs, namesOf(features));
-    if (lack !== null) {
-      ledger.close();
-      throw lack;
-    }
+    const ledger = await Ledger.open(options.store, options.version, opening);
     const manager = new Manager(options, ledger);
     await manager.#nodes.removeOrphans();
     await manager.#authorities.check();
-    await manager.#deployReview?.check();
+    await manager.#deployReview.check();
+    manager.#upgrade.check();
     return manager;
   }
 
@@ -158,12 +155,14 @@ export class Manager {
     this.#tokens = new Tokens(ledger, options);
     const ring = new RingRotator(ledger, options.clock, options.randomBytes);
     this.#authorities = new Authorities(ledger, options);
-    this.#deployReview = ledger.knowsDeploy ? new DeployReview(ledger, options) : null;
-    this.#expiry = namesOf(options.features ?? FEATURES).includes(EXPIRY) ? this.#newExpiry() : null;
+    this.#deployReview = new DeployReview(ledger, options.timers);
+    this.#expiry = this.#newExpiry();
+    this.#upgrade = new Upgrade(ledger, { isBehind: () => this.isBehind, timers: options.timers, log: options.log });
     const check = async (): Promise<void> => {
       this.#sessions.keepOnly(this.replica.nodes);
-      const ifCurrent = this.isBehind ? [] : [this.networkClaims.sweep(), this.#expiry?.check()];
-      await Promise.all([ring.check(), this.#authorities.check(), this.#deployReview?.check(), ...ifCurrent]);
+      this.#upgrade.check();
+      const ifCurrent = this.isBehind ? [] : [this.networkClaims.sweep(), this.#expiry.check()];
+      await Promise.all([ring.check(), this.#authorities.check(), this.#deployReview.check(), ...ifCurrent]);
     };
     this.#checks = job("manager-checks", check, { everyMs: CHECK_MS, timers: options.timers });
   }
@@ -171,7 +170,6 @@ export class Manager {
   #newExpiry(): Expiry {
     return new Expiry(this.#ledger, {
       clock: this.#options.clock,
-      isStoreShared: this.#options.isStoreShared ?? false,
       self: () => this.self,
       isFollowedBy: (id) => this.isFollowedBy(id),
       hearsay: () => this.hearsay(),
@@ -280,15 +278,32 @@ export class Manager {
         return [];
       });
       if (disputed.length > 0) void this.#prove(id, request, disputed, over.signal).catch(warn);
-      const lack = refuseLacking(`host ${member().name}`, this.#ledger.replica.needs, request.features ?? []);
-      if (lack !== null) throw lack;
-      yield* this.#followers.follow(request, member, ended.signal);
+      yield* this.#followers.follow(request, this.#withVersionCheck(member, request), ended.signal);
     } finally {
       ended.abort();
       over.abort();
       if (session !== null) this.#sessions.end(id, session, this.#options.clock.monotonicMs());
-      this.#expiry?.disconnected(id, beganMs);
+      this.#expiry.disconnected(id, beganMs);
     }
+  }
+
+  /** The check is repeated when the cluster needs another protocol, because this host's row may not have its real one. */
+  #withVersionCheck(member: () => NodeRow, facts: HostFacts): () => NodeRow {
+    let checkedFor: number | null = null;
+    return () => {
+      const node = member();
+      const { protocol } = this.replica;
+      if (protocol === checkedFor) return node;
+      const refusal = versionRefusal({ ...facts, who: `host ${node.name}` }, this.#versioned, protocol);
+      if (refusal !== null) throw refusal;
+      checkedFor = protocol;
+      return node;
+    };
+  }
+
+  get #versioned(): Versioned {
+    const name = this.replica.nodes.get(this.self ?? "")?.name;
+    return thisVersion(name === undefined ? "the manager" : `manager ${name}`, this.#options.version);
   }
 
   #explained(error: unknown): unknown {
@@ -323,7 +338,7 @@ export class Manager {
   async admit(request: JoinRequest): Promise<Admission> {
     if (this.#closed) throw stopping();
     const isAway = (host: NodeRow): Promise<boolean> => this.#isAway(host);
-    const admission = await admit(this.#ledger, this.#tokens, { ...this.#options, isAway }, request);
+    const admission = await admit(this.#ledger, this.#tokens, { ...this.#options, isAway }, this.#versioned, request);
     const { id, name, role, addresses } = admission.node;
     this.#options.log.info({ node: id, name, role, addresses }, "host joined the cluster");
     return admission;
@@ -445,7 +460,8 @@ export class Manager {
     this.#followers.close();
     await this.#checks.end();
     await this.#authorities.end();
-    await this.#deployReview?.end();
+    await this.#deployReview.end();
+    await this.#upgrade.end();
     this.#ledger.close();
   }
 

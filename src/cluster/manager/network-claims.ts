@@ -12,7 +12,6 @@ import { someOf } from "../../base/text.ts";
 import { type Claimant, isProjectNetwork, type NetworkClaim } from "../../records/network-claims.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { mayDeploy } from "../deploy.ts";
-import { PROJECT_NETWORKS } from "../features.ts";
 import type { Replica } from "../replica.ts";
 import { NETWORK_CLAIM_PREFIX, NETWORK_CLAIMS_GUARD, NETWORKS_GUARD, type NodeRow, networkClaimsKey, nodeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
@@ -39,15 +38,6 @@ export const claimantsOf = ({ networkClaims, nodes }: Pick<Replica, "networkClai
 export const howToUnclaim = (hosts: readonly string[]): string =>
   `take its project down on ${someOf(hosts)}. If a host is gone for good, remove it with \`weft node rm --force NAME\``;
 
-/** Throws FORBIDDEN if a manager has an earlier version: if it took over, it would remove no network, or one that is needed. */
-export function requireProjectNetworks({ managers }: Pick<Replica, "managers">): void {
-  const outdated = [...managers.values()].flatMap(({ name, features }) => (features?.includes(PROJECT_NETWORKS) ? [] : name));
-  if (outdated.length === 0) return;
-  throw forbidden(
-    `networks with \`ipam: { driver: weft }\` need a newer version of Weft on all managers: upgrade ${someOf(outdated.sort())}`,
-  );
-}
-
 export class NetworkClaims {
   readonly #ledger: Ledger;
   readonly #log: Logger;
@@ -64,7 +54,6 @@ export class NetworkClaims {
     const { replica } = this.#ledger;
     const name = claim.composeName;
     return this.#queue.run(async () => {
-      requireProjectNetworks(replica);
       // The last network with this name may have other options.
       await this.#retire(this.#unclaimed().filter((network) => network.name === name));
       const isNew = !replica.networkClaims.get(member().id)?.includes(name);

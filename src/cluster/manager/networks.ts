@@ -2,27 +2,15 @@
 // therefore writes one common guard row, and whatever compares networks checks it.
 import { isDeepStrictEqual } from "node:util";
 import { addressInUse, alreadyExists, forbidden, invalidArgument, notFound, unavailable, type WeftError } from "../../base/errors.ts";
-import { someOf } from "../../base/text.ts";
 import { DEFAULT_IPAM, NULL_IPAM } from "../../ipam/ipam.ts";
 import { parsePrefix, prefixesOverlap } from "../../net/prefix.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { Json } from "../../store/store.ts";
-import { ENCRYPTS_LATER } from "../features.ts";
 import type { JoinRequest, NetworkChange } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
-import {
-  addressKey,
-  CLUSTER_KEY,
-  isKeptRow,
-  NETWORK_CLAIMS_GUARD,
-  NETWORKS_GUARD,
-  networkGuard,
-  networkKey,
-  nodeKey,
-  rangeKey,
-} from "../rows.ts";
+import { addressKey, isKeptRow, NETWORK_CLAIMS_GUARD, NETWORKS_GUARD, networkGuard, networkKey, rangeKey } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
 import { claimantsOf, howToUnclaim } from "./network-claims.ts";
 import { forgottenMarks, markGone, markOf } from "./removal-marks.ts";
@@ -99,20 +87,15 @@ export const hasChange = (stored: NetworkRecord | undefined, { before, after }: 
     ? stored === undefined || isEncrypted(stored)
     : isDeepStrictEqual(stored?.policies, after.policies);
 
-/** Rejects with FORBIDDEN if a host couldn't follow. */
 async function encryptNetwork(ledger: Ledger, { id, name, options, driverState }: NetworkRecord): Promise<void> {
   const key = networkKey(id);
   await ledger.change(() => {
-    const { networks, nodes } = ledger.replica;
-    const current = networks.get(id);
+    const current = ledger.replica.networks.get(id);
     if (current === undefined) throw notFound(`network ${name} was removed from the cluster`);
     // Each manager may ask for it.
     if (isEncrypted(current)) return { checks: [key], puts: [], deletes: [], result: undefined };
-    const unable = [...nodes.values()].flatMap((node) => (node.features?.includes(ENCRYPTS_LATER) ? [] : node.name));
-    if (unable.length > 0) throw forbidden(`network ${name} can't become encrypted yet: upgrade Weft on ${someOf(unable.sort())}`);
     const changed = { ...current, options, driverState } as unknown as Json;
-    // No host may join or be downgraded at the same time.
-    return { checks: [key, CLUSTER_KEY, ...Array.from(nodes.keys(), nodeKey)], puts: [[key, changed]], deletes: [], result: undefined };
+    return { checks: [key], puts: [[key, changed]], deletes: [], result: undefined };
   });
 }
 

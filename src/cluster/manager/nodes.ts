@@ -26,7 +26,7 @@ import {
   readRemoved,
   serviceKey,
 } from "../rows.ts";
-import { canCall, knowsSites, locationOf } from "../sites.ts";
+import { canCall } from "../sites.ts";
 import { acceptable, acceptableLocation, isWord, namesIn } from "../texts.ts";
 import { refuseRoaming } from "./admission.ts";
 import { losesPlaces } from "./deploy-rule.ts";
@@ -289,18 +289,17 @@ export class Nodes {
 const changed = (before: NodeRow, after: NodeRow): [string, NodeRow][] =>
   isDeepStrictEqual(before, after) ? [] : [[nodeKey(after.id), after]];
 
-/** The host's row with what its daemon supports now, and with its ports and its link. */
+/** The host's row with its current version and abilities, and with its ports and its link. */
 function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
   const { authority, features, relays, caddy, lacksDisk, public: outside, site, isRemote, ...known } = before;
   const { vxlanPort, clusterPort, version, attached = [], mtuBytes = 0 } = facts;
   const subnets = attached.flatMap((text) => tryParsePrefix(text) ?? []).slice(0, ATTACHED_MAX);
   return {
     ...{ ...known, vxlanPort, clusterPort, version },
-    ...(mtuBytes > 0 ? { attached: subnets.map(formatPrefix), mtuBytes } : {}), // earlier versions don't send it
+    ...(mtuBytes > 0 ? { attached: subnets.map(formatPrefix), mtuBytes } : {}), // a host that is starting doesn't know its link yet
     ...(facts.authority ? { authority: facts.authority } : {}),
     ...(facts.features?.length ? { features: [...facts.features] } : {}),
-    // Others have no other way to a manager, even while it runs a version that doesn't report this.
-    ...(before.role === "manager" && before.isRoaming && !knowsSites(facts) ? locationOf(before) : acceptableLocation(facts.location)),
+    ...acceptableLocation(facts.location),
     ...(facts.relays ? { relays: true } : {}),
     ...(facts.doorReport && facts.doorReport.length <= DOOR_REPORT_MAX ? { doorReport: facts.doorReport } : {}),
     ...(facts.lacksDisk ? { lacksDisk: true } : {}),

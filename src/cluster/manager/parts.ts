@@ -1,7 +1,7 @@
 // Which rows a worker gets. Most rows are endpoints, and it only needs those of the networks that it is on: its *part*.
 //
 //   a network is in the part      while the host has an address, an endpoint or a range on it
-//   the part is everything        for a host that relays, for an earlier version, and if a policy in the part selects other networks
+//   the part is everything        for a host that relays, and if a policy in the part selects other networks
 //   members of services           go to all hosts, because each of them lists the services and opens their published ports
 //
 // The manager finds the part in the rows, so a host gets a network's endpoints as soon as it has claimed its first address there.

@@ -1,6 +1,5 @@
 // Stores the rows of projects and their owners, which only managers may change, and of claims, of which each host writes its own.
 
-import { isDeepStrictEqual } from "node:util";
 import { forbidden, invalidArgument } from "../../base/errors.ts";
 import { OWNER_PREFIX, ownerKey, readOwners } from "../../projects/data-records.ts";
 import { CLAIM_LIMITS, CLAIM_PREFIX, claimKey, projectIn, projectKey, readClaim, readProject } from "../../projects/records.ts";
@@ -11,6 +10,7 @@ import { type NodeRow, nodeKey } from "../rows.ts";
 import { changedElsewhere } from "./door-rows.ts";
 import { forgettingNames } from "./former-names.ts";
 import type { Ledger } from "./ledger.ts";
+import { isSameRow } from "./same-row.ts";
 
 /** `member` returns the calling host's row, and throws if it was removed. */
 export async function changeProject(ledger: Ledger, member: () => NodeRow, { key, before, after }: DoorRowChange): Promise<void> {
@@ -22,7 +22,7 @@ export async function changeProject(ledger: Ledger, member: () => NodeRow, { key
     else {
       checkProject(caller, key, after);
       // A client repeats the call if the answer was lost.
-      if (![before, after].some((one) => isDeepStrictEqual(current, one))) throw changedElsewhere(key);
+      if (![before, after].some((one) => isSameRow(key, current, one))) throw changedElsewhere(key);
     }
     const deletes = after === null && ledger.has(key) ? [key] : [];
     return { checks: [key, nodeKey(caller.id)], puts: after === null ? [] : [[key, after] as const], deletes, result: undefined };

@@ -3,7 +3,7 @@
 //
 // Names, domains and published ports are unique among all services, and each name leads to one service on a network. No single row can
 // ensure that, so each change writes one common guard row.
-import { isDeepStrictEqual } from "node:util";
+
 import { addressInUse, alreadyExists, notFound, unavailable, type WeftError } from "../../base/errors.ts";
 import { canonicalAddress } from "../../net/address.ts";
 import { bareAddress } from "../../net/text.ts";
@@ -27,6 +27,7 @@ import {
 } from "../rows.ts";
 import type { Ledger } from "./ledger.ts";
 import { forgottenMarks, markGone, markOf } from "./removal-marks.ts";
+import { isSameRow } from "./same-row.ts";
 
 /** `member` returns the calling host's row, and throws if it was removed. */
 export async function changeService(ledger: Ledger, member: () => NodeRow, { before, after }: ServiceChange): Promise<void> {
@@ -37,8 +38,8 @@ export async function changeService(ledger: Ledger, member: () => NodeRow, { bef
     const current = ledger.replica.services.get(id) ?? null;
     const done = { checks: [key], puts: [], deletes: [], result: undefined };
     // A client repeats the call if the answer was lost.
-    if (isDeepStrictEqual(current, after)) return done;
-    if (!isDeepStrictEqual(current, before)) {
+    if (isSameRow(key, current, after)) return done;
+    if (!isSameRow(key, current, before)) {
       throw current === null
         ? notFound(`service ${name} was removed from the cluster`)
         : unavailable(`service ${name} has just changed on another host: try again`);

@@ -10,7 +10,6 @@ import type { Id } from "../../records/records.ts";
 import { partOf } from "../../store/part.ts";
 import { fingerprint } from "../../trust/authority.ts";
 import type { Identity } from "../../trust/credentials.ts";
-import { FEATURES, namesOf, PARTS } from "../features.ts";
 import { NO_HEARSAY } from "../manager/expiry.ts";
 import { Manager } from "../manager/manager.ts";
 import { managerAddresses, nearFamilyFirst, placesOf } from "../node-places.ts";
@@ -33,7 +32,8 @@ import { InUseReports } from "./in-use-reports.ts";
 import type { Liveness } from "./liveness.ts";
 import { Locating } from "./locating.ts";
 import { ManagerSearch } from "./manager-search.ts";
-import { type AgentOptions, managerOptions, nameOf, ROWS } from "./options.ts";
+import { refuseManager } from "./manager-version.ts";
+import { type AgentOptions, featuresOf, managerOptions, nameOf, ROWS } from "./options.ts";
 import { OwnKeys } from "./own-keys.ts";
 import { connectOwn } from "./own-manager.ts";
 import type { ClusterPools } from "./pools.ts";
@@ -149,7 +149,7 @@ export class Agent {
     this.#link = manager?.linkFor(membership.self.id) ?? null;
     this.session = manager === null ? this.#newSession() : null;
     this.#description = new Description({
-      ...{ facts: () => this.#facts, node: () => this.node, call: this.call, session: this.session, log: options.log },
+      ...{ facts: () => this.#facts, call: this.call, session: this.session, log: options.log },
     });
     this.locating = Locating.of(options, {
       ...{ replica, session: this.session, identity: this.identity },
@@ -181,9 +181,6 @@ export class Agent {
       this.liveness?.follow(changes.nodes);
       if (changes.nodes.size > 0) this.port.followStreams();
       this.#renewal.changed(changes);
-      // A manager of an earlier version drops them when it changes anything else in this host's row.
-      const own = changes.nodes.get(keys.membership.self.id);
-      if (own?.before?.features !== undefined && own.after !== null && own.after.features === undefined) void this.#description.send();
       const isNameFree = [...changes.nodes.values()].some(
         ({ before, after }) => before?.name === options.nodeName && after?.name !== before.name,
       );
@@ -238,10 +235,19 @@ export class Agent {
 
   /** Where this host is now, which its row lacks until it follows a manager. */
   get located(): CurrentHost {
-    const { clusterPort, features = FEATURES } = this.#options;
+    const { clusterPort, version } = this.#options;
     const { id, addresses, number, location } = this.membership.self;
     const isRoaming = this.node === undefined ? location?.isRemote : this.node.isRoaming;
-    return { id, addresses, number, clusterPort, features: namesOf(features), ...location, ...(isRoaming ? { isRoaming } : {}) };
+    return {
+      id,
+      addresses,
+      number,
+      clusterPort,
+      version,
+      features: featuresOf(this.#options),
+      ...location,
+      ...(isRoaming ? { isRoaming } : {}),
+    };
   }
 
   /** The places in this host's row that it has left. */
@@ -278,6 +284,12 @@ export class Agent {
         return connectOwn({ link: own.linkFor(self.id, session), shown: fingerprint(this.membership.self.certificate), timers });
       },
       describe: () => ({ life: self.life, starts: self.starts ?? [], mayBeClone: this.cloneCheck.givesWay, ...this.#description.take() }),
+      check: (place, batch) => {
+        // This host's own row may still have its version from before an upgrade.
+        if (this.#ownPlaces.includes(place)) return;
+        const isReached = (node: NodeRow): boolean => placesOf(node, this.located).includes(place);
+        refuseManager({ replica: this.replica, batch, isReached, version: this.#options.version });
+      },
       applied: (batch, changes) => {
         this.#copy!.add(batch, !this.isManager && hasOnlyLabels(batch, changes));
         this.#comeHome();
@@ -359,9 +371,9 @@ export class Agent {
     return this.manager !== null || this.membership.secrets.authorityKey !== null;
   }
 
-  /** Reports whether this host can't come back once it has stopped. Its row only says so if its manager knew such hosts. */
+  /** Reports whether this host can't come back once it has stopped. */
   get isShortLived(): boolean {
-    return asksToBeShortLived(namesOf(this.#options.features ?? FEATURES));
+    return asksToBeShortLived(this.#options.traits);
   }
 
   /** How much traffic this host relays for others. 0: none. */
@@ -378,11 +390,6 @@ export class Agent {
 
   get isConnected(): boolean {
     return !this.cloneCheck.isApart && (this.session === null || this.session.state === "following");
-  }
-
-  /** Reports whether the rows tell what hosts use. While a manager of an earlier version serves, these rows aren't updated. */
-  get keepsInUse(): boolean {
-    return [...this.replica.managers.values()].every(({ features }) => features?.includes(PARTS));
   }
 
   /** Makes a request to a manager, which may be this host. */
@@ -429,7 +436,7 @@ export class Agent {
     this.#unwatch = publisher.follow(store);
     this.#reports = new InUseReports({
       ...{ store, inUse: () => host.inUse(), call: this.call, timers },
-      isHeard: () => this.isConnected && (this.node === undefined || isStationary(this.node)) && this.keepsInUse,
+      isHeard: () => this.isConnected && (this.node === undefined || isStationary(this.node)),
       failed: (error) => log.info({ err: error }, "cannot tell the manager yet which subnets and ports this host uses"),
     });
     this.#followStore();
@@ -494,7 +501,7 @@ export class Agent {
   }
 
   get #facts(): HostFacts {
-    const { vxlanPort, clusterPort, version, features = FEATURES } = this.#options;
+    const { vxlanPort, clusterPort, version } = this.#options;
     const { addresses, location } = this.membership.self;
     const { signer } = this.#keys;
     const authority = signer === undefined ? "" : fingerprint(signer);
@@ -505,7 +512,7 @@ export class Agent {
       version,
       name: nameOf(this.#options),
       authority,
-      features: namesOf(features),
+      features: featuresOf(this.#options),
       relays: this.relayMbit > 0,
       lacksDisk: Boolean(this.#options.store.warning),
       mayBeAbsent: this.membership.self.roams === true,

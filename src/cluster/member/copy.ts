@@ -8,7 +8,7 @@ import type { Id } from "../../records/records.ts";
 import type { Entry, Json, Store } from "../../store/store.ts";
 import type { Batch } from "../protocol.ts";
 import type { Replica, ReplicaChanges } from "../replica.ts";
-import { ADDRESS_PREFIX, RING_KEY, STORE_KEY } from "../rows.ts";
+import { RING_KEY } from "../rows.ts";
 
 /** The host's own records wait for these writes, because both are in the same file. */
 const WRITE_PAUSE_MS = 1000;
@@ -20,11 +20,8 @@ export const PLACE_KEY = "copy";
 interface CopyPosition {
   readonly store: string;
   readonly revision: number;
-  /**
-   * For a copy with the endpoints of only some networks. Earlier versions don't know that it lacks the others, so `revision` is 0 then,
-   * which makes them ask for all rows.
-   */
-  readonly part?: { readonly revision: number; readonly networks: readonly Id[] };
+  /** The networks whose endpoints the copy has. Absent: all. */
+  readonly part?: readonly Id[];
 }
 
 /** Reports whether the batch changes nothing but the labels of hosts. */
@@ -54,14 +51,11 @@ export class StoredCopy {
     const { entries, damaged } = await store.survey("");
     const place = entries.find(({ key }) => key === PLACE_KEY)?.value as CopyPosition | undefined;
     const rows = entries.filter(({ key }) => key !== PLACE_KEY);
-    // The copy may have been written by a version that sent all addresses to workers.
-    const isWhole = rows.some(({ key }) => key === STORE_KEY);
-    const used = isWhole ? rows : rows.filter(({ key }) => !key.startsWith(ADDRESS_PREFIX));
-    const part = place?.part?.networks ?? null;
+    const part = place?.part ?? null;
     if (place !== undefined) {
       // With revision 0, the manager sends all rows again.
-      const revision = damaged.length > 0 ? 0 : (place.part ?? place).revision;
-      replica.apply({ store: place.store, revision, complete: true, rows: used, ring: null, part });
+      const revision = damaged.length > 0 ? 0 : place.revision;
+      replica.apply({ store: place.store, revision, complete: true, rows, ring: null, part });
       for (const { key } of damaged) replica.unreadable.set(key, { reason: "its checksum is wrong", name: "", node: "" });
     }
     return new StoredCopy(store, part, timers, failed);
@@ -85,8 +79,7 @@ export class StoredCopy {
     const networks = part !== undefined ? part : complete ? null : this.#part;
     // An empty batch changes nothing that matters after a restart.
     const isMore = complete || ring !== null || !isDeepStrictEqual(networks, this.#part);
-    if (rows.length > 0 || isMore)
-      this.#place = networks === null ? { store, revision } : { store, revision: 0, part: { revision, networks } };
+    if (rows.length > 0 || isMore) this.#place = networks === null ? { store, revision } : { store, revision, part: networks };
     this.#part = networks;
     this.#isUrgent ||= isMore || (rows.length > 0 && !canWait);
     if (this.#pause === null) this.#writeSoon();

@@ -2,13 +2,10 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Logger } from "../../base/log.ts";
 import type { HostFacts, ManagerLink } from "../protocol.ts";
-import type { NodeRow } from "../rows.ts";
 import type { Session } from "./session.ts";
 
 export interface DescriptionOptions {
   readonly facts: () => HostFacts;
-  /** This host's row. */
-  readonly node: () => NodeRow | undefined;
   readonly call: <T>(request: (link: ManagerLink) => Promise<T>) => Promise<T>;
   /** Null: this host serves the rows from its own file. */
   readonly session: Pick<Session, "leaveManager"> | null;
@@ -34,11 +31,7 @@ export class Description {
 
   /** Sends the description if it has changed since the last time. */
   changed(): void {
-    const { facts, node } = this.#options;
-    // A manager of an earlier version doesn't store which subnets this host is attached to. To tell it anything, this host has to follow it
-    // again.
-    const heard = (host: HostFacts): HostFacts => (node()?.mtuBytes === undefined ? { ...host, attached: [], mtuBytes: 0 } : host);
-    if (this.#told !== null && !isDeepStrictEqual(heard(this.#told), heard(facts()))) void this.send();
+    if (this.#told !== null && !isDeepStrictEqual(this.#told, this.#options.facts())) void this.send();
   }
 
   /** Sends the description again if this host's own store has refused it. */
@@ -51,7 +44,7 @@ export class Description {
     const { call, session, log } = this.#options;
     this.#isRefused = false;
     await call((link) => link.describe(this.take())).catch((error: Error) => {
-      // A manager of an earlier version learns it when this host follows it again.
+      // The request to follow has the description too.
       session?.leaveManager();
       this.#isRefused = session === null;
       log.info({ err: error }, "cannot send this host's description to the manager yet");

@@ -17,16 +17,16 @@ const self = z.object({
   name: z.string().min(1),
   /** Where others currently reach this host. */
   addresses: z.array(z.string()).min(1),
-  /** The addresses that count again as soon as this host has one of them: see own-place.ts. Absent: an earlier version stored this. */
-  home: z.array(z.string()).min(1).optional(),
+  /** The addresses that count again as soon as this host has one of them: see own-place.ts. Null: unknown, until other hosts answer. */
+  home: z.array(z.string()).min(1).nullable(),
   /** Whether they were chosen with --advertise-address. */
   isAdvertised: z.literal(true).optional(),
   /** What --advertise-address names instead, if that is a public address or a DNS name. */
   advertised: z.object({ host: z.string().min(1), clusterPort: z.int(), espPort: z.int() }).optional(),
   /** What this host has last found out about its public address and its site: see locator.ts. */
   location: hostLocation.optional(),
-  /** Whether it has joined with --roaming. Absent: an earlier version stored this. */
-  roams: z.boolean().optional(),
+  /** Whether it has joined with --roaming. Null: unknown. */
+  roams: z.boolean().nullable(),
   authorities: z.array(z.string()).min(1),
   certificate: z.string(),
   /** Where managers were reachable when this host joined. The rows have newer addresses, but those may be outdated too. */

@@ -15,8 +15,7 @@ import { isRoamingAddress } from "../../net/roaming-address.ts";
 import { encodeRecord, recordsIn } from "../../net/stream-records.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import type { NodeState } from "../admin.ts";
-import { RELAY } from "../features.ts";
-import { type HostPath, type HostWithPath, LACKS_DISK, leads, NEEDS_UDP, pathWarnings, TOO_OLD } from "../host-path.ts";
+import { type HostPath, type HostWithPath, LACKS_DISK, leads, pathWarnings } from "../host-path.ts";
 import { type Hearsay, NO_HEARSAY } from "../manager/expiry.ts";
 import { areApart, isLost, placesOf } from "../node-places.ts";
 import { newsMs } from "../protocol.ts";
@@ -25,7 +24,7 @@ import type { NodeId, NodeRow, RingRow } from "../rows.ts";
 import { callAddresses, isAtOwnAddresses, isStationary, locationOf } from "../sites.ts";
 import { generationIn, generationOf, stampOf } from "../store-id.ts";
 import { isFixable } from "../tcp-fallback/diagnostics.ts";
-import { hasTcpFallback, type Streams } from "../tcp-fallback/streams.ts";
+import type { Streams } from "../tcp-fallback/streams.ts";
 import type { DatagramSocket, ProbeWire } from "../wire.ts";
 import { absenceWarnings } from "./absence.ts";
 import type { StoredSelf } from "./identity.ts";
@@ -184,7 +183,7 @@ export class Liveness {
       after !== null &&
       isDeepStrictEqual(memberOf(before, self), memberOf(after, self)) &&
       // Where this host is decides where it reaches all others.
-      (after !== self || isDeepStrictEqual([locationOf(before), before.features], [locationOf(after), after.features]));
+      (after !== self || isDeepStrictEqual(locationOf(before), locationOf(after)));
     if (!isFirst && [...nodes.values()].every(isSame)) return;
     this.#byNumber = new Map([...replica.nodes.values()].map((node) => [node.number, node]));
     this.#gossip.setMembers(Array.from(replica.nodes.values(), (node) => memberOf(node, self)));
@@ -302,11 +301,8 @@ export class Liveness {
   #encryptedPath(member: MemberView, paths: ReadonlyMap<NodeId, HostPath>): HostPath | undefined {
     const node = this.#byNumber.get(member.number);
     if (paths.size === 0 || node === undefined || member.state === "dead" || this.#isUnheard(member, paths)) return undefined;
-    if (node.lacksDisk && paths.get(node.id)?.kind === "none") return LACKS_DISK;
-    const isTooOld = this.#isFar(member) && !member.viaOthersOnly && !node.features?.includes(RELAY);
     const path = paths.get(node.id);
-    const needsUdp = path?.kind === "none" && path.shut === "there" && !hasTcpFallback(node);
-    return isTooOld ? TOO_OLD : needsUdp ? NEEDS_UDP : path;
+    return node.lacksDisk && path?.kind === "none" ? LACKS_DISK : path;
   }
 
   /** Where encrypted traffic hasn't tried its path yet, probes decide, as without encrypted networks. */
@@ -388,7 +384,7 @@ function memberOf(node: NodeRow, self: NodeRow | undefined): GossipMember {
   if (calls.length === 0) return { number, addresses, port, isRoaming: !isAtOwnAddresses(node, self) };
   const forwarded = calls.filter(({ clusterPort }) => clusterPort !== port);
   const ports = forwarded.length === 0 ? {} : { ports: Object.fromEntries(forwarded.map((one) => [one.address, one.clusterPort])) };
-  const isHub = node.role === "manager" && hasTcpFallback(node);
+  const isHub = node.role === "manager";
   return { number, addresses: calls.map(({ address }) => address), port, isRoaming: false, isHub, ...ports };
 }
 

@@ -22,7 +22,7 @@ import { nameIn } from "../advertised.ts";
 import { nearFamilyFirst, placeOf, placesOf } from "../node-places.ts";
 import type { Replica } from "../replica.ts";
 import type { HostLocation, NodeId, NodeRow, PublicAddress } from "../rows.ts";
-import { isSameSite, knowsSites, locationOf, siteOf } from "../sites.ts";
+import { isSameSite, locationOf, siteOf } from "../sites.ts";
 import type { CurrentHost, LocatingWire, ReachedAt } from "../wire.ts";
 import type { StoredSelf } from "./identity.ts";
 import { findSite } from "./own-site.ts";
@@ -107,7 +107,7 @@ export class Locator {
   /** The hosts that can be asked. */
   #others(): NodeRow[] {
     const { replica, self } = this.#options;
-    return [...replica.nodes.values()].filter((node) => node.id !== self().id && knowsSites(node));
+    return [...replica.nodes.values()].filter((node) => node.id !== self().id);
   }
 
   /** Another host has reached this one at the place, and at none in its row. */

@@ -7,7 +7,6 @@ import type { Identity } from "../../trust/credentials.ts";
 import { managerAt } from "../manager-place.ts";
 import { nearFamilyFirst, placeOf, placesOf } from "../node-places.ts";
 import type { Replica } from "../replica.ts";
-import { knowsSites } from "../sites.ts";
 import type { CurrentHost, LocatingWire } from "../wire.ts";
 import type { Session } from "./session.ts";
 
@@ -61,7 +60,7 @@ async function report({ wire, replica, session, located, identity }: ManagerName
   const { follows } = session;
   const own = located();
   const managers = [...replica.managers.values()];
-  if (managers.some((node) => node.id === own.id || !knowsSites(node) || placesOf(node, own).includes(follows))) return;
+  if (managers.some((node) => node.id === own.id || placesOf(node, own).includes(follows))) return;
   if (managers.every((node) => node.public === undefined)) return;
   const answers = managers.flatMap((node) => placesOf(node, own).map((place) => wire.answers(place, identity, node.id)));
   if ((await Promise.all(answers)).includes(true)) return;

@@ -1,7 +1,7 @@
 // This host's claims on the networks of projects. The other end is manager/network-claims.ts.
 import { isProjectNetwork, type NetworkClaim } from "../../records/network-claims.ts";
 import type { Id } from "../../records/records.ts";
-import { claimantsOf, requireProjectNetworks } from "../manager/network-claims.ts";
+import { claimantsOf } from "../manager/network-claims.ts";
 import type { ManagerLink } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import type { ClaimsView } from "../view.ts";
@@ -23,17 +23,12 @@ export class OwnNetworkClaims implements ClaimsView {
     this.#options = options;
   }
 
-  require(): void {
-    requireProjectNetworks(this.#options.agent().replica);
-  }
-
   claimants(name: string): readonly string[] {
     return claimantsOf(this.#options.agent().replica, name);
   }
 
   async claim(claim: NetworkClaim): Promise<Id> {
     const { agent, call, follow } = this.#options;
-    this.require();
     const id = await call((link) => link.claimNetwork(claim));
     const hasArrived = (replica: Replica): boolean => {
       const network = replica.networks.get(id);
@@ -52,7 +47,6 @@ export class OwnNetworkClaims implements ClaimsView {
     const wanted = networks.map(({ name }) => name).sort();
     const isStored = (rows: Replica): boolean => this.#namesIn(rows).join() === wanted.join();
     if (!isConnected || isStored(replica)) return;
-    this.require();
     // The managers may not know yet that the host's last container on a network is gone.
     await agent().publishChanges();
     await call((link) => link.keepNetworks(wanted));

@@ -10,9 +10,10 @@ import { partOf } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { fingerprint, issueCertificate } from "../../trust/authority.ts";
 import { hashSecret } from "../../trust/token.ts";
-import { FEATURES, type Feature } from "../features.ts";
+import { LINUX_TRAITS } from "../host-traits.ts";
 import type { ManagerOptions } from "../manager/manager.ts";
 import type { ManagerSecrets } from "../protocol.ts";
+import { PROTOCOL_WORDS } from "../protocol-number.ts";
 import type { RandomBytes } from "../random-id.ts";
 import type { SharedStore } from "../rows.ts";
 import type { StreamUser } from "../tcp-fallback/streams.ts";
@@ -40,8 +41,8 @@ export interface AgentOptions {
   /** `owner`: the host that writes. Absent: the cluster's rows are in a file of the serving manager. */
   readonly openSharedStore?: (store: SharedStore, owner: string) => Promise<Store>;
   readonly askSharedStore?: (store: SharedStore) => Promise<readonly EtcdMemberStatus[]>;
-  /** What this version supports. Absent: FEATURES. */
-  readonly features?: readonly Feature[];
+  /** See host-traits.ts. Absent: those of a Linux host. */
+  readonly traits?: readonly string[];
   /** How much traffic this host relays for others, from the settings. Null or absent: the default for its role. */
   readonly relayMbit?: number | null;
   /** Returns the version of this host's Caddy; empty if it has none. */
@@ -60,13 +61,16 @@ export const ROWS = CLUSTER_ROWS_PREFIX;
 /** Empty: the host has no name yet, for example before DHCP answers, and keeps the one that the cluster knows. */
 export const nameOf = ({ nodeName }: Pick<AgentOptions, "nodeName">): string => (/^localhost(\.|$)/.test(nodeName) ? "" : nodeName);
 
+/** The field `features` of this host's row. */
+export const featuresOf = ({ traits = LINUX_TRAITS }: Pick<AgentOptions, "traits">): string[] => [...PROTOCOL_WORDS, ...traits];
+
 export function managerOptions(
-  { store, clock, timers, randomBytes, log, wire, features = FEATURES }: AgentOptions,
+  { store, clock, timers, randomBytes, log, wire, version }: AgentOptions,
   { authority, identity }: Pick<OwnKeys, "authority" | "identity">,
 ): ManagerOptions {
   const managerSecrets = (): ManagerSecrets => ({ authorityKey: authority().key });
   return {
-    ...{ store: partOf(store, ROWS), clock, timers, randomBytes, log, managerSecrets, hashSecret, features },
+    ...{ store: partOf(store, ROWS), clock, timers, randomBytes, log, managerSecrets, hashSecret, version },
     ownAuthority: () => authority().certificate,
     issue: async (publicKey, node, role) => {
       const certificate = issueCertificate(authority(), { publicKey, node, isManager: role === "manager" });

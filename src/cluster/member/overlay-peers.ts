@@ -5,7 +5,7 @@ import type { Identity } from "../../trust/credentials.ts";
 import { nearFamilyFirst, placesOf } from "../node-places.ts";
 import type { Replica } from "../replica.ts";
 import type { NodeId, NodeRow, PublicAddress } from "../rows.ts";
-import { isAtOwnAddresses, isSameSite, knowsSites } from "../sites.ts";
+import { isAtOwnAddresses, isSameSite } from "../sites.ts";
 import type { PortsRequest } from "../wire.ts";
 
 export interface OverlayPeers {
@@ -34,7 +34,7 @@ export function needsOf({ replica, self }: OverlayPeers, node: NodeRow): PortsRe
   const here = replica.nodes.get(self);
   if (here === undefined || isSameSite(here, node)) return needs.encrypted || needs.plain ? needs : null;
   // Between sites, all hosts need the managers as relays.
-  const isNeeded = knowsSites(node) && (needs.encrypted || [here, node].some(({ role }) => role === "manager"));
+  const isNeeded = needs.encrypted || [here, node].some(({ role }) => role === "manager");
   return isNeeded ? { encrypted: true, plain: false } : null;
 }
 

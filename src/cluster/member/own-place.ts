@@ -74,7 +74,7 @@ export class OwnPlace {
   #unanswered = 0;
   /** Which of several addresses other hosts last answered, and until when that counts. */
   readonly #answers = new Map<string, { readonly address: string | null; readonly untilMs: number }>();
-  /** Whether others answer this host at its current addresses, if its state doesn't include home. */
+  /** Whether others answer this host at its current addresses, if its home is unknown. */
   #isConfirmed = false;
 
   constructor(options: OwnPlaceOptions) {
@@ -87,8 +87,8 @@ export class OwnPlace {
   }
 
   /** The addresses that this host had in the cluster, if it still has one of them. Null: it has none. For a start that can't wait. */
-  async remembered({ addresses, home = addresses }: StoredSelf): Promise<readonly string[] | null> {
-    for (const known of [addresses, home]) {
+  async remembered({ addresses, home }: StoredSelf): Promise<readonly string[] | null> {
+    for (const known of [addresses, home ?? addresses]) {
       const kept = await this.#awaited(known, 0);
       if (kept.length > 0) return known.length === kept.length ? known : await this.#withSuccessors(known, kept);
     }
@@ -106,13 +106,14 @@ export class OwnPlace {
 
   async #search(store: Store, self: StoredSelf): Promise<FoundAddresses | null> {
     const { interfaces, clock, managers } = this.#options;
-    const { addresses, home = addresses } = self;
+    const { addresses } = self;
+    const home = self.home ?? addresses;
     const here = await this.#awaited(addresses, this.#lostMs === null ? RETURN_MS : 0);
     const atHome = await interfaces.present(home);
     const nodes = await nodesOf(store);
     const isAtHome = atHome.some((address) => addresses.includes(address));
-    // The state of earlier versions doesn't distinguish home from an address that replaced it.
-    if (isAtHome && (self.home !== undefined || this.#isConfirmed)) return await this.#settle(nodes, self, atHome[0]!);
+    // If home is unknown, the current address may be one that has replaced it.
+    if (isAtHome && (self.home !== null || this.#isConfirmed)) return await this.#settle(nodes, self, atHome[0]!);
     const others = nodes.filter(({ id }) => id !== self.id).flatMap(placesFrom(nodes, self));
     const route = await interfaces.sourceTowards([...[...managers, ...others, ...self.managers].map(withoutPort), ...OUTSIDE]);
     const own = [...new Set([...atHome.slice(0, 1), ...here.slice(0, 1)])];
@@ -132,7 +133,8 @@ export class OwnPlace {
   /** Returns the chosen address with the others that belong to it. */
   async #settle(nodes: readonly NodeRow[], self: StoredSelf, chosen: string): Promise<FoundAddresses> {
     const { interfaces } = this.#options;
-    const { addresses, home = addresses } = self;
+    const { addresses } = self;
+    const home = self.home ?? addresses;
     this.#lostMs = null;
     for (const known of [home, addresses]) {
       const kept = await interfaces.present(known);
@@ -146,8 +148,8 @@ export class OwnPlace {
       return { addresses: isTaken ? all : kept, home };
     }
     const found = await interfaces.withOtherFamily(chosen);
-    // Nobody chose the place where an earlier version left the host.
-    const isMisplaced = self.home === undefined && (await interfaces.present(addresses)).length > 0;
+    // If home is unknown, an address that nobody answers isn't one to return to.
+    const isMisplaced = self.home === null && (await interfaces.present(addresses)).length > 0;
     return { addresses: found, home: isMisplaced ? found : home };
   }
 

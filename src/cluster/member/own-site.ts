@@ -12,7 +12,7 @@ export interface SiteOptions {
   readonly located: () => CurrentHost;
   readonly identity: () => Identity;
   /** As in StoredSelf. */
-  readonly roams: boolean | undefined;
+  readonly roams: boolean | null;
   /** The other hosts, those that are most likely to answer first. */
   readonly hosts: readonly NodeRow[];
 }
@@ -31,8 +31,8 @@ export async function findSite(options: SiteOptions): Promise<number | undefined
   const members = new Map<number, NodeRow[]>();
   for (const host of hosts) {
     const site = siteOf(host);
-    // A host that an earlier version has admitted may have joined with --roaming.
-    if (site === undefined || site >= started || (site === FIRST_SITE && roams === undefined)) continue;
+    // A host that may have joined with --roaming stays out of the first site.
+    if (site === undefined || site >= started || (site === FIRST_SITE && roams === null)) continue;
     const address = overlayAddress(own.addresses, host.addresses);
     const asked = members.get(site) ?? [];
     if (address === null || !isPrivateAddress(address) || own.addresses.includes(address) || asked.length === ASKED_PER_SITE) continue;

@@ -30,7 +30,7 @@ export class Renewal {
   #cluster: ClusterRow | null = null;
   #running: Promise<void> | null = null;
   #isDue = false;
-  /** The authority that the managers were asked for. A manager with an earlier version may not have its key. */
+  /** The authority that the managers were asked for. The one that answers may not have its key yet. */
   #asked = "";
 
   constructor(options: RenewalOptions) {

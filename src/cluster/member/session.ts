@@ -22,6 +22,8 @@ export interface SessionOptions {
   readonly connect: (manager: string) => Promise<Connection>;
   /** This host's current description. */
   readonly describe: () => Omit<FollowRequest, "store" | "revision" | "isWhole" | "wantsPart" | "part">;
+  /** Throws if this host mustn't follow the manager that has sent this first batch. */
+  readonly check: (manager: string, batch: Batch) => void;
   /** Called after each applied batch. */
   readonly applied: (batch: Batch, changes: ReplicaChanges) => void;
   /** Called when a manager has sent everything that the copy lacked. */
@@ -85,6 +87,7 @@ export class Session {
   isConfirmed = false;
   /** Why this host left the last manager; null: it didn't. */
   lastError: WeftError | null = null;
+  #lastErrorFrom = "";
 
   constructor(options: SessionOptions) {
     this.#options = options;
@@ -145,6 +148,11 @@ export class Session {
     }
   }
 
+  /** Whether this host and the last manager can't work together. `lastError` has the remedy. */
+  get isRefused(): boolean {
+    return this.lastError?.code === "FORBIDDEN";
+  }
+
   get #isRemoved(): boolean {
     return this.state === "removed";
   }
@@ -167,6 +175,7 @@ export class Session {
     const names = (known.length > 0 ? known : all).join(", ");
     const since = this.currentAt === "" ? "" : ` since ${this.currentAt}`;
     const reason = this.lastError === null ? "" : ` (${this.lastError.message})`;
+    if (this.isRefused) return unavailable(`${NO_MANAGER}${since}${reason}`);
     return unavailable(`${NO_MANAGER}${since}${reason}: check that one of ${names} is running, and that this host reaches it over TCP`);
   }
 
@@ -180,8 +189,7 @@ export class Session {
         if (this.#hurry.signal.aborted) break;
         const wasFollowing = this.state === "following";
         try {
-          await this.#follow(manager, false);
-          await this.#follow(manager, true);
+          await this.#follow(manager);
         } catch (thrown) {
           if (signal.aborted || this.#isLeaving) return;
           const error = this.#hasExpired(thrown) ? expired() : thrown;
@@ -230,7 +238,11 @@ export class Session {
       if (isNew) log("info", "no manager accepts this host at its old address", { place: manager, error: error.message });
       return;
     }
-    this.lastError = error instanceof WeftError ? error : unavailable(error.message);
+    // A refusal has the remedy, so it outweighs that other managers only stand by.
+    if (!this.isRefused || !isUnavailable(error) || manager === this.#lastErrorFrom) {
+      this.lastError = error instanceof WeftError ? error : unavailable(error.message);
+      this.#lastErrorFrom = manager;
+    }
     if (isRemoved && this.state !== "removed") {
       this.state = "removed";
       for (const go of [...this.#waiting]) go();
@@ -239,19 +251,16 @@ export class Session {
     if (isNew || wasFollowing) log("warn", "the manager is lost", { manager, error: error.message });
   }
 
-  /**
-   * Follows until the manager fails or is silent, and throws the reason. Returns if the manager has an earlier version, and would only send
-   * changes to a copy that lacks some endpoints. `isFromStart`: asks for all rows.
-   */
-  async #follow(manager: string, isFromStart: boolean): Promise<void> {
-    const { replica, connect, describe, applied, connected, nowIso, timers, log } = this.#options;
+  /** Follows until the manager fails or is silent, and throws the reason. */
+  async #follow(manager: string): Promise<never> {
+    const { replica, connect, describe, check, applied, connected, nowIso, timers, log } = this.#options;
     const over = new AbortController();
     this.#following = over;
     this.#tried = manager;
     const connection = await connect(manager);
     const detach = onAbort(this.#ended.signal, () => over.abort());
     try {
-      const { store, revision } = isFromStart ? { store: "", revision: 0 } : replica;
+      const { store, revision } = replica;
       const part = replica.part && [...replica.part];
       const request = {
         store,
@@ -266,9 +275,9 @@ export class Session {
       for (;;) {
         const next = await beforeSilence(batches.next(), manager, timers);
         if (next.done) throw unavailable(`${manager} closed the connection`);
+        if (this.#connection === null) check(manager, next.value);
         this.#lost = next.value.isSetBack ? lostRows(next.value, replica) : [];
         if (this.#lost.length > 0) throw olderList(manager, this.#lost);
-        if (this.#connection === null && part !== null && next.value.part === undefined && !next.value.complete) return;
         const changes = replica.apply(next.value);
         this.currentAt = nowIso();
         this.isConfirmed = true;

@@ -6,7 +6,6 @@ import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timers } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Identity } from "../../trust/credentials.ts";
-import { TCP_FALLBACK } from "../features.ts";
 import { nearFamilyFirst, placesOf } from "../node-places.ts";
 import type { Replica } from "../replica.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
@@ -38,8 +37,6 @@ export interface StreamsOptions {
   /** Asks the host to connect to this one. */
   readonly askToConnect?: (member: number) => void;
 }
-
-export const hasTcpFallback = (node: Pick<NodeRow, "features"> | undefined): boolean => node?.features?.includes(TCP_FALLBACK) === true;
 
 export class Streams {
   readonly #options: StreamsOptions;
@@ -92,7 +89,7 @@ export class Streams {
     const known = this.#hosts.get(member);
     if (known !== undefined) return known.streams;
     const node = [...this.#options.replica.nodes.values()].find(({ number }) => number === member);
-    if (node === undefined || node.id === this.#options.self || !hasTcpFallback(node)) return undefined;
+    if (node === undefined || node.id === this.#options.self) return undefined;
     return this.#with(node);
   }
 

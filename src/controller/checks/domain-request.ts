@@ -4,7 +4,7 @@ import { ambiguous, forbidden, invalidArgument, notFound } from "../../base/erro
 import { AUTH_FORM, type AuthUrl, accessOf, BCRYPT, hasAccess, RESTRICTIONS, tryParseAuth, USER } from "../../net/access.ts";
 import { checkDomain, type Domain, domainText, isSamePlace, restrictedBy, withOuterRoute } from "../../net/domain.ts";
 import { DOMAIN_LABEL, labelledDomains, serviceNameOf } from "../../projects/labels.ts";
-import { passwordsOf, storedPasswords } from "../../records/domains.ts";
+import { passwordsOf } from "../../records/domains.ts";
 import { DOOR } from "../../records/doors.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { ForwardAuth, ServiceDomain, ServiceRecord } from "../../records/records.ts";
@@ -20,7 +20,7 @@ export function withDomains(context: Records, service: ServiceRecord, changes: D
   const { domains: _, passwords: __, auth: before, ...rest } = service;
   const domains = changedDomains(context, service, changes);
   if (service.cluster) checkForCluster(domains);
-  const passwords = storedPasswords(changedPasswords(service, changes), domains);
+  const passwords = changedPasswords(service, changes);
   const auth = changes.auth === undefined ? before : changes.auth === null ? undefined : checkAuth(context, service, changes.auth);
   if (domains.length === 0 && (Object.keys(changes.passwordAdd ?? {}).length > 0 || changes.auth)) {
     throw invalidArgument(`service ${service.name} has no domain, and --password and --auth only protect domains: add one`);

@@ -9,6 +9,8 @@ export const CLUSTER = {
   "firewall-blocks-cluster": ["warning", "host", "A firewall on this host closes ports of the cluster to all other hosts."],
   "cluster-record-failed": ["error", "host", "This host can't read, apply or publish a network, service or endpoint of the cluster."],
   "host-duplicate": ["error", "host", "The cluster can't adopt this host's name or address, mostly because another host has it."],
+  "host-too-old": ["warning", "node", "A host's version of Weft is too old for the cluster, so the managers refuse it."],
+  "upgrade-unfinished": ["note", "host", "Some hosts of the cluster still run the previous release."],
   "host-cloned": ["warning", "node", "Another machine is running with a copy of a host's state directory."],
   "theft-unfinished": ["warning", "host", "The replacement of secrets after a theft hasn't finished."],
   "machine-changed": ["error", "host", "The state directory is from another machine, so this host doesn't use its keys yet."],

@@ -1,10 +1,8 @@
 // How a portable host talks to the others of its cluster. On a NIC it does so like a Linux host. On the loopback link, its connections go
 // to the ports that the addresses name, and nothing tests for firewalls and NATs, because there are none.
 import { addressInUse, unavailable } from "../../base/errors.ts";
-import { FEATURES, SECOND_PORT } from "../../cluster/features.ts";
+import { PORTABLE_TRAITS, SHORT_LIVED } from "../../cluster/host-traits.ts";
 import { managerAt, textOf } from "../../cluster/manager-place.ts";
-import { PORTABLE_FEATURE } from "../../cluster/portable-hosts.ts";
-import { SHORT_LIVED_FEATURE } from "../../cluster/short-lived.ts";
 import type { ClusterWire, ProbeWire } from "../../cluster/wire.ts";
 import type { ClusterIo } from "../../daemon/cluster.ts";
 import { whereIs } from "../../host/addresses.ts";
@@ -30,7 +28,7 @@ export function portableClusterIo(link: LoopbackLink, udp: UdpPorts, addresses: 
   const isLocal = (): boolean => addresses().some(isOnLoopback);
   return {
     machine: machineWith(HAS_LASTING_MACS ? nics().map(({ name, mac }) => ({ name, mac, kind: "" })) : []),
-    features: [...FEATURES.filter(({ name }) => name !== SECOND_PORT), PORTABLE_FEATURE, ...(isShortLived ? [SHORT_LIVED_FEATURE] : [])],
+    traits: isShortLived ? [...PORTABLE_TRAITS, SHORT_LIVED] : PORTABLE_TRAITS,
     probeUdpPorts: (options) => testUdpPorts(udp, options),
     isOwnAddress: (address) => (isOnLoopback(address) ? address === link.address : isOwnAddress(address)),
     whereIs: async (address) => (address === link.address ? "here" : await whereIs(address, nicAddresses)),

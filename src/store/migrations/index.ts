@@ -38,3 +38,12 @@ export function migrateRow(key: string, value: Json, from: number): Json | undef
   for (const { row } of after(from)) if (row !== undefined && migrated !== undefined) migrated = row(key, migrated);
   return migrated;
 }
+
+/** Returns what a manager has to store before it changes the cluster's rows. That is one step, so call this until it is empty. */
+export function migrateRows(entries: Entries, from: number): Edits {
+  for (const { rows } of after(from)) {
+    const edits = new Map(rows?.(entries));
+    if (edits.size > 0) return edits;
+  }
+  return new Map();
+}

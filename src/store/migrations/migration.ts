@@ -17,6 +17,11 @@ export interface Migration {
   readonly host?: (entries: Entries) => Iterable<Edit>;
   /** Returns today's form of one of the cluster's rows. Hosts of the previous release must read both forms alike. */
   readonly row?: (key: string, value: Json) => Json | undefined;
+  /**
+   * Edits the cluster's rows together, in one transaction. A manager stores that before any other change, without waiting for the other
+   * hosts' upgrade. The rows may have the forms of any release, and the previous one must be able to work with the result.
+   */
+  readonly rows?: (rows: Entries) => Iterable<Edit>;
 }
 
 export const isObject = (value: Json | undefined): value is JsonObject =>

@@ -1,9 +1,11 @@
 // A cluster's manager on a store in memory, and hosts that join it. Certificates are only names here: src/trust makes real ones.
+
 import { createHash } from "node:crypto";
 import { pino } from "pino";
 import { systemTimers } from "../../../src/base/clock.ts";
 import { Manager, type ManagerOptions } from "../../../src/cluster/manager/manager.ts";
 import type { Admission, Batch, FollowRequest, JoinRequest, ManagerLink } from "../../../src/cluster/protocol.ts";
+import { PROTOCOL_WORDS } from "../../../src/cluster/protocol-number.ts";
 import { type EndpointRow, type NodeRole, type NodeRow, readNetwork } from "../../../src/cluster/rows.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
 import { MemoryStore } from "./memory-store.ts";
@@ -19,6 +21,7 @@ export function overlayRecord(name: string, subnets: readonly string[] = ["10.1.
     role: "user",
     driver: "overlay",
     scope: "global",
+    cluster: false,
     enableIpv4: subnets.some((subnet) => !subnet.includes(":")),
     enableIpv6: subnets.some((subnet) => subnet.includes(":")),
     internal: false,
@@ -46,6 +49,7 @@ export function hostRequest(name: string, number: number, secret: Uint8Array = n
     publicKey: `public key of ${name}`,
     exchangeKey: `exchange key of ${name}`,
     networks: [],
+    features: PROTOCOL_WORDS,
   };
 }
 
@@ -98,6 +102,7 @@ export class TestCluster {
           .digest(),
       log: pino({ level: "silent" }),
       isStoreShared: true,
+      version: "0.8.0",
       issue: async (_publicKey, node, role) => {
         const fingerprint = idOf(`certificate ${++this.#certificates}`);
         return { certificate: `${role} ${node} ${fingerprint}`, fingerprint };
@@ -158,6 +163,7 @@ export const nothingKnown = (host: Pick<JoinRequest, "addresses" | "vxlanPort" |
   vxlanPort: host.vxlanPort,
   clusterPort: host.clusterPort,
   version: host.version,
+  features: PROTOCOL_WORDS,
 });
 
 /** Reads a stream batch by batch. */

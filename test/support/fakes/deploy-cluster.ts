@@ -1,12 +1,8 @@
 // Rows for tests of the permission to deploy.
-import { FEATURES } from "../../../src/cluster/features.ts";
 import { type EndpointRow, readService, type ServiceRow } from "../../../src/cluster/rows.ts";
 import type { ServiceRecord } from "../../../src/records/records.ts";
 import type { Json } from "../../../src/store/store.ts";
 import { idOf } from "./cluster.ts";
-
-/** What a version without the permission supports. */
-export const WITHOUT_DEPLOY = FEATURES.filter(({ name }) => name !== "deploy");
 
 export const site = (name: string): Pick<ServiceRecord, "domains"> => ({
   domains: [{ name: `${name}.example.com`, path: "", port: null, protocol: "http", redirect: null }],
@@ -20,6 +16,7 @@ export function serviceRow(name: string, more: Partial<ServiceRecord> = {}, life
     labels: {},
     mode: "vip",
     affinity: false,
+    prefersNear: false,
     aliases: [],
     health: null,
     drainMs: 0,

@@ -25,7 +25,7 @@ export const SECRET = "WEFT-1-ABCDEFGHIJKLMNOPQRSTUVWXYZ234567ABCDEFGHIJKLMNOPQR
 
 const ALONE: ClusterStatus = {
   ...{ state: "alone", clusterId: "", nodeId: "", role: "", nodes: 0, managers: 0, follows: "", revision: 0, currentAt: "" },
-  ...{ warnings: [], notes: [], managerAddresses: [], needs: [] },
+  ...{ warnings: [], notes: [], managerAddresses: [] },
 };
 
 export class FakeCluster implements ClusterAdmin {
@@ -223,7 +223,7 @@ export class FakeCluster implements ClusterAdmin {
     const self = this.add("node-a", { role, isSelf: true, serves: role === "manager", roundTripMs: null, path: null });
     this.shown = {
       ...{ state: "following", clusterId: idOf("cluster"), nodeId: self.node.id, role, nodes: 0, managers: 0, follows, revision: 7 },
-      ...{ currentAt: CREATED_AT, warnings: [], notes: [], managerAddresses: ["192.0.2.1:7946", "[2001:db8::1]:7946"], needs: [] },
+      ...{ currentAt: CREATED_AT, warnings: [], notes: [], managerAddresses: ["192.0.2.1:7946", "[2001:db8::1]:7946"] },
     };
   }
 

@@ -36,7 +36,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Encryption and paths between hosts": ["encryption-", "keys-", "network-unencrypted", "no-encrypted-", "traffic-"],
   "Networks and DNS": ["bridge-", "dns-", "host-without-address", "interface-", "name-", "network-", "route-", "subnet-", "vxlan-"],
   "The LAN": ["discovery-", "lan-", "lease-", "macvlan-", "parent-"],
-  Clusters: ["ca-", "cluster-", "endpoints-", "etcd-", "host-", "machine-", "manager-", "membership-", "theft-"],
+  Clusters: ["ca-", "cluster-", "endpoints-", "etcd-", "host-", "machine-", "manager-", "membership-", "theft-", "upgrade-"],
   "Portable hosts and virtual machines": ["portable-", "vm-"],
   Kubernetes: ["kubernetes-"],
   "Fault injection": ["fault-"],

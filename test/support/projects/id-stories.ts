@@ -13,9 +13,8 @@ export interface Cast {
 
 const namesIn = (hosts: string): string[] => hosts.split(" ").filter((name) => name !== "");
 
-export async function told(steps: string, { joined = "a b c", withId = "a b c l", older = "", version }: Cast = {}): Promise<DataStory> {
-  const story = await DataStory.begin(joined, Object.fromEntries(namesIn(older).map((name) => [name, version!])));
-  story.older = version;
+export async function told(steps: string, { joined = "a b c", withId = "a b c l" }: Cast = {}): Promise<DataStory> {
+  const story = await DataStory.begin(joined);
   const ids = namesIn(withId).map((name) => `${name} id one`);
   if (ids.length > 0) await story.tell(ids.join(" & "));
   await story.tell(steps);

@@ -7,8 +7,8 @@ import { forbidden, notFound, unavailable } from "../../../src/base/errors.ts";
 import { job } from "../../../src/base/jobs.ts";
 import { SerialQueue } from "../../../src/base/serial-queue.ts";
 import { Cluster } from "../../../src/cluster/cluster.ts";
-import { FEATURES, type Feature } from "../../../src/cluster/features.ts";
 import type { HostPath } from "../../../src/cluster/host-path.ts";
+import { LINUX_TRAITS } from "../../../src/cluster/host-traits.ts";
 import type { EndpointUse, NetworkAddress, PortAnswer, SubnetUse } from "../../../src/cluster/protocol.ts";
 import type { ReplicaChanges } from "../../../src/cluster/replica.ts";
 import { type InUse, readService, type ServiceRow } from "../../../src/cluster/rows.ts";
@@ -85,8 +85,8 @@ export class SimHost {
   addresses: readonly string[];
   #addressesChanged = (): void => {};
   isFull: () => boolean = () => false;
-  /** The features of the Weft version that the next process runs. */
-  features: readonly Feature[] = FEATURES;
+  /** Of the next process. */
+  traits: readonly string[] = LINUX_TRAITS;
   /** What it tells the front doors of other hosts. */
   doorReport = "";
   relayMbit: number | null = null;
@@ -233,7 +233,7 @@ export class SimHost {
       log,
       wire: network.wireOf(this.address, process, () => this.addresses),
       chooseUnderlay: (advertised, towards) => underlay.choose(NO_DATAPATH, advertised, towards),
-      ...{ features: this.features, relayMbit: this.relayMbit },
+      ...{ traits: this.traits, relayMbit: this.relayMbit },
       doorReport: () => this.doorReport,
       openSharedStore: async ({ prefix }) => this.world.etcd.open(prefix, process),
       ...{ vxlanPort: 4789, clusterPort: 7946, version: "0.1.0", underlayAddresses: underlay.addresses },
@@ -282,7 +282,12 @@ const serviceRow = (service: Pick<ServiceRecord, "id" | "name">, vip: Partial<En
         },
         ...{ drainMs: 0, ports: [] },
       },
-      vips: [{ sandboxId: null, mac: null, aliases: [], interfaceName: null, driverState: {}, ...vip }],
+      vips: [
+        {
+          ...{ sandboxId: null, mac: null, aliases: [], interfaceName: null, driverState: {}, driverOptions: {} },
+          ...{ requested: { ipv4: null, ipv6: null, linkLocal: [] }, links: [], gwPriority: 0, ...vip },
+        },
+      ],
     }),
   );
 

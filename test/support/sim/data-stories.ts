@@ -17,7 +17,8 @@ import { MemoryNamespaces } from "../fakes/memory-namespaces.ts";
 import { MemoryStore } from "../fakes/memory-store.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "./cluster-controllers.ts";
 import { SimHost } from "./cluster-world.ts";
-import { type ComposeServices, type Disk, READ_ONLY, type Release, SimCompose, SPANNING, VOLUME } from "./sim-compose.ts";
+import { type ComposeServices, type Disk, READ_ONLY, SimCompose, SPANNING, VOLUME } from "./sim-compose.ts";
+import { upgradedStore } from "./upgraded-store.ts";
 
 const DOMAIN = { "weft.domain": "shop.example.com" };
 
@@ -62,13 +63,12 @@ const FOR_EVER_MS = 1e12;
 
 /** What differs between versions of Weft. */
 export interface Version {
-  readonly release: Release;
   readonly SimHost: typeof SimHost;
   readonly startControlled: typeof startControlled;
   readonly Resolvers: typeof Resolvers;
 }
 
-const TODAY: Version = { release: "today", SimHost, startControlled, Resolvers };
+const TODAY: Version = { SimHost, startControlled, Resolvers };
 
 export interface Machine {
   on: ControlledHost;
@@ -87,8 +87,6 @@ export class DataStory {
   readonly #installed: Readonly<Record<string, Version>>;
   readonly #snapshots = new Map<string, Snapshot>();
   #backup: Buffer | undefined;
-  /** The version that `downgrade` installs. */
-  older: Version | undefined;
   /** What the last command has told its user. */
   said: readonly string[] = [];
 
@@ -132,7 +130,7 @@ export class DataStory {
 
   async #install(name: string, version: Version): Promise<void> {
     const on = await version.startControlled(this.#newHost(name, version), this.cluster.world.random.bytes);
-    this.#machines.set(name, { on, version, compose: new SimCompose(on, version.release) });
+    this.#machines.set(name, { on, version, compose: new SimCompose(on) });
   }
 
   #newHost(name: string, version: Version): SimHost {
@@ -146,10 +144,12 @@ export class DataStory {
     const machine = this.at(name);
     const { host } = machine.on;
     host.crash();
-    const next = version === machine.version ? host : this.#newHost(name, version);
-    machine.on = await version.startControlled(next, this.cluster.world.random.bytes, directory ?? host.store, false, { namespaces });
+    const isUpgrade = version !== machine.version;
+    const next = isUpgrade ? this.#newHost(name, version) : host;
+    const store = isUpgrade ? await upgradedStore(host.store) : (directory ?? host.store);
+    machine.on = await version.startControlled(next, this.cluster.world.random.bytes, store, false, { namespaces });
     machine.version = version;
-    machine.compose.attach(machine.on, version.release);
+    machine.compose.attach(machine.on);
   }
 
   /** Stops all daemons, lets `edit` change their state directories, and starts them again. Docker doesn't answer them yet. */
@@ -237,7 +237,6 @@ export class DataStory {
       waits: () => this.#wait(),
       restart: () => this.#restart(name, machine.version),
       upgrade: () => this.#restart(name, TODAY),
-      downgrade: () => this.#restart(name, this.older!),
       backup: async () => (this.#backup = (await on.host.cluster!.backup()).document),
       restore: () => this.#restore(name),
       snapshot: async () => this.#snapshots.set(name, { directory: new MemoryStore(on.host.store), disk: compose.copyDisk() }),

@@ -1,6 +1,6 @@
-// The real code of versions 0.5.0 and 0.6.0, for hosts in today's simulated world (cluster-world.ts).
+// The real code of the previous release, 0.7.0, for hosts in today's simulated world (cluster-world.ts).
 //
-// The sources of each come from git's history, and become one module in build/. That module gets a few of today's: errors cross the
+// Its sources come from git's history, and become one module in build/. That module gets a few of today's: errors cross the
 // simulated wire as objects, and an upgrade hands the state directory to today's code.
 //
 // @needs history
@@ -15,14 +15,10 @@ import { makeOnce } from "../../../scripts/make-once.mjs";
 import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
 import * as errors from "../../../src/base/errors.ts";
 import { ROOT } from "../../../src/base/paths.ts";
-import type { Keys } from "../../../src/keys/service.ts";
 import type { Version } from "./data-stories.ts";
-import type { Release } from "./sim-compose.ts";
 import * as simProcess from "./sim-process.ts";
 
-type Earlier = Exclude<Release, "today">;
-
-const COMMITS: Readonly<Record<Earlier, Commit>> = { "0.5.0": "f0f60344", "0.6.0": "a0cfabe8" };
+const COMMIT: Commit = "dd7f5695";
 
 const OF_TODAY: Readonly<Record<string, unknown>> = {
   "src/base/errors.ts": errors,
@@ -31,7 +27,6 @@ const OF_TODAY: Readonly<Record<string, unknown>> = {
 
 const ENTRY = `
   export { Resolvers } from "./src/dns/resolvers.ts";
-  export { Keys } from "./src/keys/service.ts";
   export { startControlled } from "./test/support/sim/cluster-controllers.ts";
   export { SimHost } from "./test/support/sim/cluster-world.ts";
 `;
@@ -59,16 +54,15 @@ async function bundle(commit: Commit, folder: string): Promise<void> {
 }
 
 /** The types are today's, so a call that the version lacks only fails when it is made. */
-export async function earlierVersion(release: Earlier = "0.5.0"): Promise<Version & { readonly Keys: typeof Keys }> {
-  const commit = COMMITS[release];
+export async function earlierVersion(): Promise<Version> {
   const recipe = createHash("sha256")
     .update([ENTRY, ...Object.keys(OF_TODAY)].join())
     .digest("hex");
-  const folder = await makeOnce(join(ROOT, "build", `simulated-${commit}-${recipe.slice(0, 8)}`), (empty) => bundle(commit, empty));
+  const folder = await makeOnce(join(ROOT, "build", `simulated-${COMMIT}-${recipe.slice(0, 8)}`), (empty) => bundle(COMMIT, empty));
   const filename = join(folder, "hosts.cjs");
   const requirePackage = createRequire(filename);
   const exports = {};
   const load = compileFunction(readFileSync(filename, "utf8"), ["exports", "require", "__filename"], { filename });
   load(exports, (name: string) => OF_TODAY[name] ?? requirePackage(name), filename);
-  return { ...(exports as Version & { readonly Keys: typeof Keys }), release };
+  return exports as Version;
 }

@@ -22,9 +22,6 @@ export const VOLUME = { volume: "data" } as const;
 /** Among a service's labels: it has a mount with `:ro`. */
 export const READ_ONLY = { readOnly: "conf" } as const;
 
-/** The version of the controller. Earlier ones come from earlier-hosts.ts. */
-export type Release = "0.5.0" | "0.6.0" | "today";
-
 export interface Container {
   readonly project: string;
   readonly service: string;
@@ -85,47 +82,29 @@ const listed = (container: Container): ListedContainer => ({
   ...(container.labels.readOnly !== undefined && { hasReadOnlyMount: true }),
 });
 
-/** The same in the words of version 0.5.0. */
-const listedEarlier = (container: Container): ListedContainer & { hasVolume: boolean; domainLabel: string | undefined } => ({
-  project: container.project,
-  composeName: container.service,
-  networks: listed(container).networks,
-  hasVolume: container.labels.volume !== undefined,
-  domainLabel: container.labels["weft.domain"],
-});
-
-const LISTED_BY: Readonly<Record<Release, (container: Container) => ListedContainer>> = {
-  "0.5.0": listedEarlier,
-  "0.6.0": listedWithoutId,
-  today: listed,
-};
-
 export class SimCompose {
   /** Replace it after a restart of the daemon. */
   bench: Bench;
   #containers: Container[] = [];
   /** Whether Docker has answered this daemon. */
   #isListed = false;
-  #release: Release = "today";
   /** The networks that were created for projects. */
   #networks = new Map<string, Network>();
   /** The ids in the projects' files. */
   #projectIds = new Map<string, string | undefined>();
 
-  constructor(bench: Bench, release: Release = "today") {
+  constructor(bench: Bench) {
     this.bench = bench;
-    this.attach(bench, release);
+    this.attach(bench);
   }
 
-  attach(bench: Bench, release: Release = "today"): void {
+  attach(bench: Bench): void {
     this.bench = bench;
     this.#isListed = false;
-    this.#release = release;
     bench.controller.engines.addPlugin({
       hostWarnings: () => [],
       listProjects: async (mayWait) => (mayWait || this.#isListed ? this.list() : undefined),
       plannedDataPaths: (services, folder) => plannedDataPaths({ pid: () => null }, services, folder),
-      ...(release === "0.5.0" && { labelsOfProject: async (project: string) => this.#of(project).map(({ labels }) => labels) }),
     });
   }
 
@@ -278,7 +257,7 @@ export class SimCompose {
   /** Sends Docker's list of containers. */
   list(): void {
     this.#isListed = true;
-    this.bench.controller.projects.noteListed(this.#containers.map(LISTED_BY[this.#release]));
+    this.bench.controller.projects.noteListed(this.#containers.map(listed));
   }
 
   #of(project: string, service?: string): Container[] {
@@ -290,7 +269,7 @@ export class SimCompose {
     const names = { project, composeName: `${project}_default` };
     if (this.#networks.has(project)) return this.#networks.get(project)!.id;
     const settings = { options: {}, subnets: [], internal: false, enableIpv4: true, enableIpv6: false };
-    const projectId = this.#release === "today" ? this.#projectIds.get(project) : undefined;
+    const projectId = this.#projectIds.get(project);
     const { id } = await (driver === SPANNING
       ? projects.claimNetwork({ ...names, ...settings }, projectId)
       : networks.create({ name: `docker-${++made}`, driver }));

@@ -1,5 +1,5 @@
-// The authority of a cluster is replaced, on hosts with virtual time and real certificates: some are off, some have an earlier version, and managers
-// die in between.
+// The authority of a cluster is replaced, on hosts with virtual time and real certificates: some are off, and managers die in
+// between.
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ClusterAuthority } from "../../../src/cluster/admin.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";

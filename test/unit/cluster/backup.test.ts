@@ -1,9 +1,11 @@
 // Which documents are accepted as backups, and what restoring one does to a cluster that still exists.
+
 import { afterEach, describe, expect, it } from "vitest";
 import { unavailable } from "../../../src/base/errors.ts";
 import { type Backup, bringBack, readBackup } from "../../../src/cluster/backup.ts";
 import { networkKey } from "../../../src/cluster/rows.ts";
 import type { NetworkRecord } from "../../../src/records/records.ts";
+import { FORMAT } from "../../../src/store/migrations/index.ts";
 import { overlayRecord, TestCluster } from "../../support/fakes/cluster.ts";
 
 const backupOf = (...networks: readonly NetworkRecord[]): Backup => ({
@@ -26,7 +28,11 @@ describe("reading", () => {
   });
 
   it.each([
-    ["the next format", text({ format: 2 }), "the backup has format 2, but this version only reads 1: update Weft"],
+    [
+      "the next format",
+      text({ format: FORMAT + 1 }),
+      `has format ${FORMAT + 1}, but this version only reads up to ${FORMAT}: upgrade Weft`,
+    ],
     ["a file that was cut short", text().slice(0, -1), "this isn't a complete backup of a cluster"],
     ["another kind of document", text({ kind: "List" }), "this isn't a backup of a cluster"],
     ["a backup without the authority's key", text({ authorityKey: undefined }), "this isn't a backup of a cluster"],

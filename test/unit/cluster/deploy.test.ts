@@ -1,12 +1,14 @@
 // The permission to deploy, on simulated hosts with the real controller. test/sim/deploy.test.ts has races and projects.
 
 import { describe, expect, it } from "vitest";
-import { FEATURES } from "../../../src/cluster/features.ts";
+import { asPublished } from "../../../src/cluster/deploy.ts";
 import type { NodeUpdate } from "../../../src/cluster/protocol.ts";
+import { readEndpoint } from "../../../src/cluster/rows.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
+import type { Json } from "../../../src/store/store.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { countingBytes } from "../../support/fakes/controller.ts";
-import { WITHOUT_DEPLOY } from "../../support/fakes/deploy-cluster.ts";
+import { MemoryStore } from "../../support/fakes/memory-store.ts";
 import { ControlledCluster, type ControlledHost, startControlled } from "../../support/sim/cluster-controllers.ts";
 import { SimHost } from "../../support/sim/cluster-world.ts";
 
@@ -22,11 +24,10 @@ class Hosts {
     this.leader = cluster.hosts[0]!;
   }
 
-  /** A manager with the service `login`. `isEarlier`: its version doesn't have the permission. */
-  static async start(isEarlier = false): Promise<Hosts> {
+  /** A manager with the service `login`. */
+  static async start(): Promise<Hosts> {
     const cluster = new ControlledCluster();
     const host = new SimHost(cluster.world, 1);
-    if (isEarlier) host.features = WITHOUT_DEPLOY;
     cluster.hosts.push(await cluster.finish(startControlled(host, countingBytes())));
     const hosts = new Hosts(cluster);
     await hosts.do(host.cluster!.init({ advertiseAddress: "" }));
@@ -41,9 +42,22 @@ class Hosts {
     return result;
   }
 
-  async upgrade(): Promise<void> {
-    this.leader.host.features = FEATURES;
-    this.leader = await this.do(startControlled(this.leader.host, countingBytes()));
+  /** Restarts the manager with rows from before the permission. */
+  async upgradeFromOldRows(): Promise<void> {
+    const { store } = this.leader.host;
+    const deletes = ["deploy", "format", "needs"].map((name) => `cluster/rows/meta/${name}`);
+    const puts = (await store.list("cluster/rows/endpoint/")).map(({ key, value }) => ({
+      key,
+      value: asPublished(readEndpoint(value)) as unknown as Json,
+    }));
+    this.leader.host.crash();
+    const old = new MemoryStore(store);
+    await old.commit({ puts, deletes });
+    await this.restart(old);
+  }
+
+  async restart(directory?: MemoryStore): Promise<void> {
+    this.leader = await this.do(startControlled(this.leader.host, countingBytes(), directory));
     await this.cluster.compare();
   }
 
@@ -106,16 +120,13 @@ describe("a login service", () => {
   });
 
   it("keeps the members that it had at the upgrade, until their host's permission is set", async () => {
-    const hosts = await Hosts.start(true);
+    const hosts = await Hosts.start();
     await hosts.guard();
     const old = await hosts.serve(hosts.cluster.joinWorker());
-    const admin = hosts.leader.host.cluster!;
-    await expect(hosts.update(old, { deploy: true })).rejects.toThrow("upgrade host1");
-    await expect(hosts.do(admin.createToken({ role: "worker", ttlS: null, uses: 1, deploy: true }))).rejects.toThrow("upgrade host1");
-    await hosts.upgrade();
+    await hosts.upgradeFromOldRows();
     await hosts.serve(hosts.cluster.joinWorker());
     expect([hosts.backends, await hosts.warnings()]).toEqual([1, [expect.stringContaining("on-host3")]]);
-    await hosts.upgrade();
+    await hosts.restart();
     expect(hosts.backends).toBe(1);
     await hosts.update(old, { deploy: false });
     expect(hosts.backends).toBe(0);

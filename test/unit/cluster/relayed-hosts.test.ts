@@ -2,7 +2,7 @@
 // and users.
 import { beforeEach, describe, expect, it } from "vitest";
 import { relayNames } from "../../../src/api/trace.ts";
-import { NEEDS_UDP, pathNotes, pathWarnings, TOO_OLD } from "../../../src/cluster/host-path.ts";
+import { pathNotes, pathWarnings } from "../../../src/cluster/host-path.ts";
 import { absenceWarnings } from "../../../src/cluster/member/absence.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
@@ -44,20 +44,13 @@ it("have one sentence for each reason, with what helps", () => {
   const relayed = (name: string, by: string, reason: string) => ({ name, path: { kind: "relayed", by, roundTripMs: 1, reason } }) as const;
   const hosts = [
     ...[none("a", "no relay reaches both"), none("b", "it doesn't answer", "there"), none("c", "no relay answers", "here")],
-    ...[
-      none("d", "it doesn't answer", "there"),
-      { name: "e", path: TOO_OLD },
-      { name: "j", path: NEEDS_UDP },
-      { name: "f", path: { kind: "direct", roundTripMs: 1 } } as const,
-    ],
+    ...[none("d", "it doesn't answer", "there"), { name: "f", path: { kind: "direct", roundTripMs: 1 } } as const],
     ...[relayed("g", "db-2", "its NAT"), relayed("h", "db-1", "its NAT"), relayed("i", "db-1", "no traffic")],
   ];
   expect(sentences(pathWarnings(hosts))).toEqual([
     expect.stringMatching(/ reach a \(no relay reaches both\): promote a host that both can reach/),
     expect.stringMatching(/ reach b, d \(it doesn't answer\): allow UDP port 4500 there/),
     expect.stringMatching(/ reach c .*: allow UDP port 4500 through the firewall in front of this host/),
-    expect.stringMatching(/ reach e .*: install a newer version there/),
-    expect.stringMatching(/ reach j .* has no TCP fallback\): allow UDP port 4500 between the two hosts, or install a newer/),
   ]);
   expect(sentences(pathNotes(hosts))).toEqual([
     "encrypted traffic with g, h is relayed by db-1 and db-2 (its NAT)",

@@ -1,6 +1,5 @@
-// Which hosts say in their rows that they relay: by the role, by the setting relay.mbit, and never those of earlier versions.
+// Which hosts say in their rows that they relay: by the role, or by the setting relay.mbit.
 import { describe, expect, it } from "vitest";
-import { FEATURES, RELAY } from "../../../src/cluster/features.ts";
 import { peerAddress } from "../../../src/cluster/node-places.ts";
 import type { NodeRow } from "../../../src/cluster/rows.ts";
 import { random } from "../../support/random.ts";
@@ -45,11 +44,10 @@ describe("a host's row", () => {
     expect(second.cluster!.relayMbit).toBe(0);
   });
 
-  it("loses what an earlier version of its daemon doesn't say", async () => {
+  it("is no longer one when its daemon stops saying so", async () => {
     const { world, hosts, relaying } = await started(null, 20);
     expect(relaying()).toEqual(["host1", "host2"]);
     const second = hosts[1]!;
-    second.features = FEATURES.filter(({ name }) => name !== RELAY);
     second.relayMbit = 0;
     await world.finish("a restart", second.start());
     await world.time.pass(1000);
@@ -62,26 +60,19 @@ describe("the address by which a host knows another one", () => {
     number,
     addresses,
     clusterPort: 7946,
-    features: [RELAY],
     ...rest,
   });
   const roaming = { isRoaming: true } as const;
   const [office, laptop] = [host(1, ["192.0.2.1"]), host(2, ["10.0.2.15"], roaming)];
   const [six, both] = [host(3, ["2001:db8::3"]), host(4, ["2001:db8::4", "192.0.2.4"])];
-  const [otherLaptop, oldLaptop, oldSix] = [
-    host(5, ["10.0.2.15"], roaming),
-    host(6, ["10.0.2.15"], { ...roaming, features: [] }),
-    host(7, ["2001:db8::7"], { features: [] }),
-  ];
+  const otherLaptop = host(5, ["10.0.2.15"], roaming);
   it.each([
     ["a host with its family", office, both, "192.0.2.4", "192.0.2.4"],
     ["a laptop", office, laptop, "240.0.0.2", null],
     ["a laptop, of another one", laptop, otherLaptop, "240.0.0.5", null],
-    ["a laptop with an earlier version, of another one", laptop, oldLaptop, null, null],
     ["a host of the other family", office, six, "240.0.0.3", null],
     ["a host of the other family, by IPv6", six, office, "100::1", null],
     ["a host of the other family, of a laptop", laptop, six, "240.0.0.3", null],
-    ["a host of the other family with an earlier version", office, oldSix, null, null],
     ["a host whose address another one has", office, host(8, ["240.0.0.8"]), null, null],
   ])("is right for %s", (_, self, other, encrypted, plain) => {
     expect(peerAddress(self.addresses, self, other, true)).toBe(encrypted);

@@ -3,7 +3,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { render } from "../../../src/base/phrase.ts";
-import { PUBLIC, RELAY } from "../../../src/cluster/features.ts";
 import { advertisedAddresses, whyNoMember } from "../../../src/cluster/managed-etcd/addresses.ts";
 import { findVoteless } from "../../../src/cluster/managed-etcd/view.ts";
 import { areApart, peerAddress, placesOf } from "../../../src/cluster/node-places.ts";
@@ -11,14 +10,13 @@ import type { NodeRow } from "../../../src/cluster/rows.ts";
 import { scopeOf } from "../../../src/cluster/sites.ts";
 
 const host = (number: number, address: string, rest: Partial<NodeRow> = {}): NodeRow =>
-  ({ id: String(number), number, addresses: [address], clusterPort: 7946, features: [RELAY, PUBLIC], ...rest }) as NodeRow;
+  ({ id: String(number), number, addresses: [address], clusterPort: 7946, ...rest }) as NodeRow;
 const at = (address: string, clusterPort = 7946) => ({ public: { address, clusterPort, espPort: 4500 } });
 const REMOTE = { isRoaming: true, isRemote: true } as const;
 
 const HOSTS = {
   aws: host(1, "172.31.0.5", at("198.51.100.7")),
   awsClosed: host(2, "172.31.0.6"),
-  awsReleased: host(3, "172.31.0.7", { features: [RELAY] }),
   gcp: host(4, "172.31.0.5", { ...REMOTE, ...at("198.51.100.130") }),
   gcpClosed: host(5, "172.31.0.6", { ...REMOTE, site: 4 }),
   hetzner: host(6, "192.0.2.6", { ...REMOTE, ...at("192.0.2.6") }),
@@ -40,7 +38,6 @@ it.each<[from: Name, to: Name, places: string[], encrypted: string, plain: strin
   ["hetzner", "hetzner2", ["192.0.2.7:7946"], "240.0.0.7", null],
   ["laptop", "home", ["203.0.113.20:17946"], "240.0.0.8", null],
   ["visitor", "aws", ["172.31.0.5:7946", "198.51.100.7:7946"], "172.31.0.5", null],
-  ["awsReleased", "gcp", [], "240.0.0.4", null],
 ])("%s reaches %s at %j", (from, to, places, encrypted, plain) => {
   const [self, other] = [HOSTS[from], HOSTS[to]];
   expect(placesOf(other, self)).toEqual(places);

@@ -1,6 +1,5 @@
 // Which entries open a name's private addresses, and which allow lookups. The oracle is the engine, with the controller's rules.
 import { describe, expect, it } from "vitest";
-import { FEATURES } from "../../../src/cluster/features.ts";
 import { requestedWords } from "../../../src/policy/words.ts";
 import { connects } from "../../support/engine/engine-verdict.ts";
 import { startController } from "../../support/fakes/controller.ts";
@@ -86,12 +85,6 @@ describe("a wildcard", () => {
 describe("the option +private", () => {
   it.each(["example.com:443", "internet", "10.0.0.0/8"])("is refused after %s", (entry) => {
     expect(() => requestedWords("egress", [`${entry}+private`])).toThrow(`only a wildcard takes +private: write ${entry}.`);
-  });
-
-  it("is only in a cluster network's list if all hosts can read it", () => {
-    const { userIn } = FEATURES.find(({ name }) => name === "private-wildcards")!;
-    const userOf = (list: string): string | null => userIn("network/1", { name: "lab", options: { "weft.egress": list } });
-    expect(["db,*.example.com:443+private", "*.example.com"].map(userOf)).toEqual(["network lab", null]);
   });
 });
 

@@ -1,6 +1,5 @@
-// How the members of a service with domains are checked, and what other hosts must know for them.
+// How the members of a service with domains are checked.
 import { expect, it } from "vitest";
-import { FEATURES } from "../../../src/cluster/features.ts";
 import { parseDomains } from "../../../src/net/domain.ts";
 import { memberCheck } from "../../../src/records/domains.ts";
 
@@ -16,12 +15,4 @@ it.each([
   ["a.org,port=8443,https", { name: "a.org", isTls: false }],
 ])("members of %s are asked for %j", (text, site) => {
   expect(memberCheck({ health, ports: [], domains: parseDomains(text) })?.site).toEqual(site);
-});
-
-it("the option https is needed on all hosts, and other domains aren't", () => {
-  const needs = (text: string): string[] => {
-    const row = { service: { name: "box", domains: parseDomains(text).map((one) => ({ ...one })) } };
-    return FEATURES.flatMap(({ name, userIn }) => (userIn("service/1", row) === null ? [] : name));
-  };
-  expect([needs("a.org,h2c"), needs("a.org b.org,https")]).toEqual([[], ["https"]]);
 });

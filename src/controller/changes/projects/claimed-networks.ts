@@ -52,7 +52,7 @@ function claimsOf({ cluster }: Pick<Context, "cluster">): ClaimsView | null {
 /** Throws what can be known before Docker tells the network's name. */
 export function checkNetworkClaim(context: Context, settings: Pick<NetworkClaim, "options" | "subnets">): void {
   checkClaimedSettings(context, settings);
-  claimsOf(context)?.require();
+  claimsOf(context); // throws if this host can't read its membership
 }
 
 /** Returns the network once this host has it, with the policies that this host has kept for it. `id`: its label `weft-project-id`. */

@@ -5,7 +5,6 @@ import { pause, systemTimers } from "../../../base/clock.ts";
 import { holderOf } from "../../../cluster/node-places.ts";
 import type { NodeRow } from "../../../cluster/rows.ts";
 import { callAddresses, canCall, isAtOwnAddresses } from "../../../cluster/sites.ts";
-import { hasTcpFallback } from "../../../cluster/tcp-fallback/streams.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { KeyMaterial } from "../../../datapath/key-material.ts";
 import type { PeerAbility, SeedSecret } from "../../../keys/key-service.ts";
@@ -49,7 +48,7 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
     const apart = isRoamingAddress(address) && calls.length === 0 && !isCalled;
     const nearby = node.addresses.filter((one) => !isRoamingAddress(one) && isNear(one));
     const places = calls.length === 0 ? {} : { places: calls.map((one) => ({ address: one.address, port: one.espPort })) };
-    const canStream = self !== undefined && [self, node].every(hasTcpFallback) && (canCall(self, node) || canCall(node, self));
+    const canStream = self !== undefined && (canCall(self, node) || canCall(node, self));
     return [address, { apart, relays: node.relays ?? false, nearby, ...places, ...(canStream && { streamMember: node.number }) }];
   });
   await attempt(context, "updating which hosts relay traffic", () => keys.setAbilities(new Map(abilities)));

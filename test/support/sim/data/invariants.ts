@@ -1,11 +1,11 @@
-// The eight invariants of projects with data. They compare what users see (sights.ts) with what they know (model.ts).
+// The invariants of projects with data. They compare what users see (sights.ts) with what they know (model.ts).
 //
 // Most hold after every step. Those that need an answer from another host only hold once the hosts have been in touch.
 import assert from "node:assert/strict";
 import { type HostFacts, LAPTOP, MANAGER, type Model } from "./model.ts";
 import { asksForCopies, domainsOf, runs, type Sight } from "./sights.ts";
 
-/** An upgraded host whose daemon runs. */
+/** A host whose daemon runs. */
 interface Subject {
   readonly model: Model;
   readonly name: string;
@@ -43,15 +43,15 @@ function onlyTheOwnerAnswers({ model, name, host, sight }: Subject): void {
 function commonDomainMeansOneDatabase({ model, name, host, sight }: Subject): void {
   const { owner, db, spans } = sight;
   if (!owner || owner === name || !spans || name === LAPTOP || !model.isCurrent(name) || !model.isCurrent(owner)) return;
-  if (host.hasRunAlone || host.hasEarlierPast || host.choice === "separate" || model.mayCopy(name)) return;
+  if (host.hasRunAlone || host.choice === "separate" || model.mayCopy(name)) return;
   if (model.at(owner).sight!.spans && sharesDomain(sight, model.at(owner).sight))
     assert.ok(!db?.includes(name), `1: ${name} serves the site of ${owner} from other data`);
 }
 
 /** 2. Only a command or the manual's steps change the owner, and these do. */
 function onlyUsersMove(model: Model): void {
-  const { isAlive, isEarlier, sight } = model.at(MANAGER);
-  if (!isAlive || isEarlier || sight === undefined) return;
+  const { isAlive, sight } = model.at(MANAGER);
+  if (!isAlive || sight === undefined) return;
   const { owner } = sight;
   if (model.chosen !== undefined) assert.equal(owner, model.chosen, "2: `move` has had no effect");
   if (model.chosen !== undefined || owner === model.owner) return;
@@ -59,10 +59,7 @@ function onlyUsersMove(model: Model): void {
   if (model.ownerFacts === undefined) return;
   if (owner === "" && !model.ownerFacts.isJoined) return;
   assert.ok(owner, `2: the owner ${model.owner} was forgotten`);
-  // Version 0.5.0 decides by itself whether its copy replaces one that was removed.
-  const isByEarlierRule =
-    model.at(owner).isEarlier && !(model.ownerFacts.isJoined && model.ownerFacts.has("db") && model.ownerFacts.sight!.spans);
-  assert.ok(model.at(owner).isHeir || isByEarlierRule, `2: ${owner} has taken over from ${model.owner}`);
+  assert.ok(model.at(owner).isHeir, `2: ${owner} has taken over from ${model.owner}`);
 }
 
 /** 2. The first host to run `db` owns it, and so does one that follows the manual. */
@@ -72,7 +69,7 @@ function firstAndHeirOwn({ model, name, host, sight }: Subject): void {
   const former = model.ownerFacts;
   if (!host.isHeir || former === undefined || former.deployment !== host.deployment) return;
   const isKnownRemoved = !former.isJoined || model.isCurrent(model.owner!);
-  const isPlain = !host.isApart && !host.hasRunAlone && !host.hasEarlierPast && host.choice !== "separate" && !model.isAwaited;
+  const isPlain = !host.isApart && !host.hasRunAlone && host.choice !== "separate" && !model.isAwaited;
   const heirs = model.named(({ isHeir }) => isHeir);
   const mayBeRestart = host.hasLackedDb && !former.isUp && former.isJoined;
   if (isKnownRemoved && isPlain && heirs.length === 1 && !former.has("db") && !mayBeRestart)
@@ -83,17 +80,14 @@ function firstAndHeirOwn({ model, name, host, sight }: Subject): void {
 function separateStaysSeparate({ model, name, host, sight }: Subject): void {
   const others = (found: readonly string[] | null): string[] => (found ?? []).filter((other) => other !== name);
   const isDeveloped = name === LAPTOP && host.choice !== "share" && (host.volume !== undefined || runs(sight, "db"));
-  if (isDeveloped && !host.hasEarlierPast) assert.deepEqual(others(sight.db), [], "3: a laptop with its own db uses the cluster's");
+  if (isDeveloped) assert.deepEqual(others(sight.db), [], "3: a laptop with its own db uses the cluster's");
   if (host.choice === "separate" || !sight.spans)
     assert.deepEqual(others([...(sight.db ?? []), ...(sight.app ?? [])]), [], `3: the separate project on ${name} reaches other hosts`);
   for (const other of others(sight.db)) {
     const there = model.at(other);
     if (other === LAPTOP && model.isCurrent(name))
-      assert.ok(
-        sight.owner === undefined || there.hasEarlierPast || (there.choice === "share" && model.mayCopy(other)),
-        `3: ${name} uses a laptop's data`,
-      );
-    if (host.hasEarlierPast || there.hasEarlierPast || host.isBound || host.choice === "share" || model.mayCopy(name)) continue;
+      assert.ok(sight.owner === undefined || (there.choice === "share" && model.mayCopy(other)), `3: ${name} uses a laptop's data`);
+    if (host.isBound || host.choice === "share" || model.mayCopy(name)) continue;
     if (host.isApart && !host.file.join().match(/:site|:vault/)) assert.fail(`3: ${name} has left its own data for that of ${other}`);
     // Without a domain, nothing tells a namesake's first start from the move that the owner's user has begun.
     if (runs(sight, "db") || (host.volume !== undefined && !host.hasOwned))
@@ -116,38 +110,9 @@ function namesakesStayOut({ model, name, host, sight }: Subject): void {
   assert.deepEqual(strangers, [], `3: app on ${name} leads to an app with other data`);
 }
 
-/** 4. Copies that answered side by side before the upgrade go on, also after `down` and `up`. */
-function replicasStay({ model, name, sight }: Subject): void {
-  if (!model.replicas.has(name) || !sight.spans || sight.db === null || !model.isInTouch(name)) return;
-  const isWilling = (other: string): boolean => model.at(other).volume?.["weft.copies"] !== "false";
-  if (![...model.replicas, ...model.named((one) => one === model.ownerFacts)].every(isWilling)) return;
-  const running = [...model.replicas].filter((other) => model.isInTouch(other) && runs(model.at(other).sight, "db"));
-  assert.deepEqual(
-    running.filter((other) => !sight.db!.includes(other)),
-    [],
-    `4: db on ${name} has lost a replica`,
-  );
-}
-
-/** 4. An upgrade changes nothing for the servers of one deployment, before or after Docker answers. But it completes a `move`. */
-export function upgradeChangesNothing(model: Model, before: ReadonlyMap<string, Sight | undefined>): void {
-  for (const name of model.named((host, name) => host.isAlive && name !== LAPTOP && !(host.isBound && host.hasOwned))) {
-    const { deployment, sight } = model.at(name);
-    assert.equal(
-      sight?.db?.includes(name),
-      before.get(name)?.db?.includes(name),
-      `4: the upgrade has changed whether ${name} uses its own data`,
-    );
-    const lost = (before.get(name)?.db ?? []).filter((other) => !sight?.db?.includes(other));
-    const isRelated = (other: string): boolean => other !== LAPTOP && model.at(other).deployment === deployment;
-    const isOwed = (other: string): boolean => (model.replicas.has(name) ? model.replicas.has(other) : before.get(name)!.db!.length === 1);
-    assert.deepEqual(lost.filter(isRelated).filter(isOwed), [], `4: the upgrade has taken data from ${name}`);
-  }
-}
-
 /** 5. A site that a host has brought keeps its service, its data and its restriction there. */
 function broughtSiteStays({ model, name, host, sight }: Subject): void {
-  if (host.brought === undefined || host.hasEarlierPast || host.isDrained || name === LAPTOP) return;
+  if (host.brought === undefined || host.isDrained || name === LAPTOP) return;
   if (!model.mayCopy(name))
     assert.deepEqual(
       (sight.db ?? []).filter((other) => other !== name),
@@ -202,7 +167,6 @@ const OF_EACH_HOST = [
   firstAndHeirOwn,
   separateStaysSeparate,
   namesakesStayOut,
-  replicasStay,
   broughtSiteStays,
   noNewEntrance,
   hostsAgreeAndTell,
@@ -211,7 +175,7 @@ const OF_EACH_HOST = [
 /** Throws at the first violation. Invariant 7 is about the steps themselves (simulation.ts). */
 export function checkInvariants(model: Model): void {
   onlyUsersMove(model);
-  for (const name of model.named(({ isAlive, isEarlier, sight }) => isAlive && !isEarlier && sight !== undefined)) {
+  for (const name of model.named(({ isAlive, sight }) => isAlive && sight !== undefined)) {
     const host = model.at(name);
     for (const check of OF_EACH_HOST) check({ model, name, host, sight: host.sight! });
   }

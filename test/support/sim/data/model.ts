@@ -13,8 +13,6 @@ export class HostFacts {
   deployment: string;
   /** In the words of data-stories.ts. The first is `db`. */
   file: readonly string[];
-  /** Whether it runs version 0.5.0. */
-  isEarlier: boolean;
   isJoined = false;
   isAlive = true;
   isCut = false;
@@ -26,14 +24,12 @@ export class HostFacts {
   volume: Container["labels"] | undefined;
   /** Whether that has been on the cluster's network. */
   hasSpanned = false;
-  /** Whether it was there under an upgraded manager. Version 0.5.0 forgets a copy with its container. */
+  /** Whether its container has been there. */
   isRecorded = false;
   /** Whether its data is older than its time on the cluster's network. */
   hasRunAlone = false;
   /** Whether it has been brought up while that data clashed with the cluster's, and its user hasn't chosen `share` since. */
   hasClashed = false;
-  /** Whether it has had a copy or a client of `db` under version 0.5.0. */
-  hasEarlierPast = false;
   /** Whether its containers have used the data of an owner on another host, or its user has asked for that. */
   isBound = false;
   /** Whether they have done so without a copy of their own, and whether the project has been up here without one at all. */
@@ -53,10 +49,9 @@ export class HostFacts {
   /** The last one. For a host that is down, it says what Docker will have. */
   sight: Sight | undefined;
 
-  constructor(deployment: string, file: readonly string[], isEarlier: boolean) {
+  constructor(deployment: string, file: readonly string[]) {
     this.deployment = deployment;
     this.file = file;
-    this.isEarlier = isEarlier;
   }
 
   has(service: string): boolean {
@@ -76,10 +71,6 @@ export class Model {
   ownerFacts: HostFacts | undefined;
   /** The host that the last step has named as the owner. */
   chosen: string | undefined;
-  /** The hosts whose copies answered side by side under version 0.5.0, and have to go on. */
-  replicas = new Set<string>();
-  /** Whether 0.5.0 may have left traces of several copies, so that these may answer side by side. */
-  mayHaveReplicas = false;
   /** Whether hosts may still be reconnecting, or may not have noticed that they can't. */
   isStirred = false;
   /** Whether `move` has named a host that hasn't started `db` since. */
@@ -110,7 +101,7 @@ export class Model {
 
   /** Reports whether the manager keeps the owners, and the host knows them and its own containers. */
   isCurrent(name: string): boolean {
-    return this.isInTouch(name) && !this.at(name).isEarlier && !this.at(name).isSilent && !this.at(MANAGER).isEarlier;
+    return this.isInTouch(name) && !this.at(name).isSilent;
   }
 
   /** Call this before a step is taken. */
@@ -122,8 +113,8 @@ export class Model {
 
   /** Rule 3: data from before the join meets that of an owner. */
   #clashes(name: string): boolean {
-    const { hasRunAlone, hasSpanned, hasEarlierPast, choice } = this.at(name);
-    const isUndecided = hasRunAlone && !hasSpanned && !hasEarlierPast && choice === undefined;
+    const { hasRunAlone, hasSpanned, choice } = this.at(name);
+    const isUndecided = hasRunAlone && !hasSpanned && choice === undefined;
     const isSingle = this.named(({ volume }) => volume?.["weft.copies"] === "true").length === 0;
     return isUndecided && isSingle && this.isCurrent(name) && this.owner !== undefined && this.owner !== name;
   }
@@ -143,20 +134,18 @@ export class Model {
   /** Call this when a step has succeeded. */
   did(name: string, verb: string, words: readonly string[]): void {
     const host = this.at(name);
-    if (["join", "crash", "restart", "upgrade", "reboot", "reinstall", "cut", "mend"].includes(verb)) this.isStirred = true;
-    if (["restart", "upgrade", "reboot"].includes(verb)) host.isAlive = true;
-    if (["restart", "upgrade"].includes(verb)) host.isSilent = true;
+    if (["join", "crash", "restart", "reboot", "reinstall", "cut", "mend"].includes(verb)) this.isStirred = true;
+    if (["restart", "reboot"].includes(verb)) host.isAlive = true;
+    if (verb === "restart") host.isSilent = true;
     if (["lists", "reboot", "up", "bridge", "rm", "down", "recreate"].includes(verb)) host.isSilent = false;
     if (["up", "bridge", "recreate", "down"].includes(verb)) host.isDown = verb === "down";
     if (verb === "waits") this.isStirred = false;
     if (verb === "join") host.isJoined = true;
     if (verb === "crash") host.isAlive = false;
-    if (verb === "upgrade") host.isEarlier = false;
     if (verb === "cut" || verb === "mend") host.isCut = verb === "cut";
     if (verb === "drain" || verb === "activate") this.at(words[0]!).isDrained = verb === "drain";
     if (verb === "expel") this.at(words[0]!).isJoined = false;
-    if (verb === "reinstall") this.hosts.set(name, new HostFacts(host.deployment, host.file, false));
-    if (["expel", "separate"].includes(verb)) this.replicas.delete(words[0] ?? name);
+    if (verb === "reinstall") this.hosts.set(name, new HostFacts(host.deployment, host.file));
     if (verb === "share" || verb === "separate") this.#choose(host, verb);
     if (verb === "move") this.#move(words[1]!);
   }
@@ -172,8 +161,6 @@ export class Model {
   #move(to: string): void {
     this.chosen = to;
     this.isAwaited = true;
-    this.replicas.clear();
-    this.mayHaveReplicas = false;
     const former = this.ownerFacts;
     if (former !== undefined && former !== this.at(to) && former.choice !== "separate") former.isBound = true;
   }
@@ -187,13 +174,10 @@ export class Model {
   /** Call this after the invariants have been checked. */
   learn(): void {
     const manager = this.at(MANAGER);
-    if (manager.isAlive && !manager.isEarlier) this.#learnOwner(manager.sight?.owner);
+    if (manager.isAlive) this.#learnOwner(manager.sight?.owner);
     this.chosen = undefined;
     if (this.ownerFacts?.has("db") && this.ownerFacts.sight!.spans) this.isAwaited = false;
     for (const name of this.named(({ isAlive, sight }) => isAlive && sight !== undefined)) this.#learnOf(name, this.at(name));
-    const earlier = this.named((host, name) => name !== LAPTOP && host.hasEarlierPast);
-    const withCopies = this.named((host, name) => name !== LAPTOP && host.hasSpanned);
-    if (earlier.some((name) => this.at(name).isEarlier || manager.isEarlier) && withCopies.length > 1) this.mayHaveReplicas = true;
   }
 
   #learnOwner(owner: string | undefined): void {
@@ -214,7 +198,7 @@ export class Model {
     if (this.isCurrent(name)) host.isHeir = false;
     if (this.isCurrent(name) && owner === name && sight.sites.some((site) => site.isOfCluster && site.backends.includes(name)))
       host.hasServedSite = true;
-    host.isRecorded ||= spans && host.has("db") && !this.at(MANAGER).isEarlier;
+    host.isRecorded ||= spans && host.has("db");
     if (runs(sight, "db")) {
       host.volume = sight.containers.get("db")!.labels;
       host.hasSpanned ||= spans;
@@ -222,8 +206,6 @@ export class Model {
       if (!host.isJoined && name !== MANAGER) host.brought ??= domainsOf(sight)[0];
     }
     host.hasLackedDb ||= host.isUp && !host.has("db");
-    if (host.isEarlier) host.hasEarlierPast ||= host.isUp;
-    if (host.isEarlier && name !== LAPTOP) this.#learnReplicas(name, sight);
     if (!this.isCurrent(name) || !spans || db === null || !owner || owner === name || this.mayCopy(name)) return;
     if (db.includes(name)) host.isApart = true;
     else if (db.includes(owner) && name !== LAPTOP) host.isBound = true;
@@ -231,23 +213,11 @@ export class Model {
     host.hasDepended ||= db.includes(owner) && name !== LAPTOP && !host.has("db");
   }
 
-  #learnReplicas(name: string, { db, spans }: Sight): void {
-    const answering = (db ?? []).filter((other) => other !== LAPTOP);
-    const isAllEarlier = this.named(({ isEarlier, isJoined }) => isJoined && !isEarlier).length === 0;
-    const isOneSite = answering.every((other) => this.at(other).deployment === this.at(name).deployment);
-    if (spans && isAllEarlier && isOneSite && answering.length > 1 && this.isInTouch(name)) this.replicas = new Set(answering);
-    // Version 0.5.0 forgets a project without domains when it goes down, and lets a copy without a container become a second one.
-    if (!this.at(name).has("db") && (this.at(name).isUp || !this.at(name).file.join().includes(":site"))) this.replicas.delete(name);
-  }
-
   /** Reports whether the host's copy may answer beside the owner's. */
   mayCopy(name: string): boolean {
-    const { volume, isEarlier, sight } = this.at(name);
+    const { volume, sight } = this.at(name);
     const labels = sight?.containers.get("db")?.labels ?? volume;
     const ofOwner = this.ownerFacts?.sight?.containers.get("db")?.labels ?? this.ownerFacts?.volume;
-    if (isEarlier) return true;
-    const isAllowed = (one: Container["labels"] | undefined): boolean =>
-      asksForCopies(one) || (this.mayHaveReplicas && one?.["weft.copies"] !== "false");
-    return isAllowed(labels) && (ofOwner === undefined || isAllowed(ofOwner));
+    return asksForCopies(labels) && (ofOwner === undefined || asksForCopies(ofOwner));
   }
 }

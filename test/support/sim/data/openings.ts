@@ -5,8 +5,7 @@ import { HostFacts, MANAGER, Model } from "./model.ts";
 
 const SITES = ["db app:site", "db app:site", "db:checked app:site"];
 const PLAIN = ["db app"];
-const FOR_ALL_VERSIONS = [...SITES, ...PLAIN, ...PLAIN, "db:vault app", "db:service app"];
-const ANY = [...FOR_ALL_VERSIONS, "db:vault=false app"];
+const ANY = [...SITES, ...PLAIN, ...PLAIN, "db:vault app", "db:service app", "db:vault=false app"];
 
 /** Each differs from all other files in a way that Weft can see. */
 const NAMESAKE = "db app blog";
@@ -35,28 +34,18 @@ const OPENINGS: readonly Opening[] = [
   { files: [...SITES, ...PLAIN], steps: "X up, Y up REST, X down, Y down, Y up" },
 ];
 
-const WITH_UPGRADES: readonly Opening[] = [
-  { files: [...SITES, ...PLAIN], steps: "X up, Y up, l up, X upgrade, X waits, X lists" },
-  { files: PLAIN, steps: "X up db, Y up app, Y up, X down, Y upgrade, Y waits, Y lists" },
-  { files: SITES, steps: "X up, Y up, X down, Y down, X upgrade, Y upgrade, X waits, X up, Y up" },
-  { files: [...SITES, ...PLAIN], steps: "X up db, Y up REST, Y up" },
-  { files: FOR_ALL_VERSIONS, steps: "X up & Y up" },
-  { files: FOR_ALL_VERSIONS, steps: "X upgrade, X waits, Y up" },
-];
-
 export interface Beginning {
   readonly model: Model;
   readonly steps: readonly string[];
 }
 
-/** `turn` chooses the opening. `hasUpgrades`: the hosts begin with version 0.5.0. */
-export function drawBeginning(dice: Random, turn: number, hasUpgrades: boolean): Beginning {
-  const openings = hasUpgrades ? WITH_UPGRADES : OPENINGS;
-  const opening = openings[turn % openings.length]!;
+/** `turn` chooses the opening. */
+export function drawBeginning(dice: Random, turn: number): Beginning {
+  const opening = OPENINGS[turn % OPENINGS.length]!;
   const file = dice.pick(opening.files).split(" ");
   const namesake = opening.namesake ?? dice.pick([NAMESAKE, OTHER_SITE, undefined, undefined, undefined, undefined]);
-  const hosts = new Map(HOSTS.map((name) => [name, new HostFacts("shop", file, hasUpgrades)]));
-  if (namesake !== undefined) hosts.set("c", new HostFacts("blog", namesake.split(" "), hasUpgrades));
+  const hosts = new Map(HOSTS.map((name) => [name, new HostFacts("shop", file)]));
+  if (namesake !== undefined) hosts.set("c", new HostFacts("blog", namesake.split(" ")));
   const whole = (name: string): string => hosts.get(name)!.file.join(" ");
   const joins = HOSTS.flatMap((name) => {
     const isAlone = name === opening.alone || (["c", "l"].includes(name) && dice.chance(0.15));

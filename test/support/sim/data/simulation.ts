@@ -5,7 +5,7 @@ import type { Shown } from "../../diagnostics.ts";
 import { type Random, random } from "../../random.ts";
 import { DataStory, HOSTS, type Version } from "../data-stories.ts";
 import { CODES, stepsIn, waysOut } from "./advice.ts";
-import { checkInvariants, upgradeChangesNothing } from "./invariants.ts";
+import { checkInvariants } from "./invariants.ts";
 import { LAPTOP, MANAGER, type Model } from "./model.ts";
 import { drawBeginning } from "./openings.ts";
 import { look } from "./sights.ts";
@@ -20,13 +20,15 @@ class Simulation {
   readonly #model: Model;
   readonly #story: DataStory;
   readonly #beginning: readonly string[];
+  readonly #hasUpgrades: boolean;
   readonly #told: string[] = [];
 
   constructor(seed: number, earlier: Version | undefined) {
     this.#dice = random(seed);
-    const { model, steps } = drawBeginning(this.#dice, seed, earlier !== undefined);
+    const { model, steps } = drawBeginning(this.#dice, seed);
     this.#model = model;
     this.#beginning = steps;
+    this.#hasUpgrades = earlier !== undefined;
     this.#story = new DataStory(earlier && Object.fromEntries(HOSTS.map((name) => [name, earlier])));
   }
 
@@ -48,19 +50,16 @@ class Simulation {
   async #take(moment: string): Promise<void> {
     const model = this.#model;
     const steps = moment.split(" & ").map((step) => step.split(" "));
-    const before = new Map(HOSTS.map((name) => [name, model.at(name).sight]));
-    const [[first = "", firstVerb = ""] = []] = steps;
-    const isUpgrade = !model.isStirred && (firstVerb === "upgrade" || (firstVerb === "lists" && model.at(first).hasEarlierPast));
-    this.#told.push(moment);
+    const told = this.#hasUpgrades ? moment.replaceAll(" restart", " upgrade") : moment;
+    this.#told.push(told);
     for (const [name = "", verb = "", ...words] of steps) model.willDo(name, verb, words);
-    const refusal = await this.#story.tell(moment).catch((error: unknown) => {
+    const refusal = await this.#story.tell(told).catch((error: unknown) => {
       if (error instanceof WeftError) return error;
       throw error;
     });
     if (refusal !== undefined) return await this.#afterRefusal(steps, refusal);
     for (const [name = "", verb = "", ...words] of steps) model.did(name, verb, words);
     this.#look();
-    if (isUpgrade) upgradeChangesNothing(model, before);
     checkInvariants(model);
     model.learn();
   }
@@ -85,7 +84,7 @@ class Simulation {
     const refused = steps.flatMap(([name = ""]) => (this.#unstarted(name).length > 0 ? name : []));
     assert.ok(refused.some(hasReason), `7: refused with "${refusal.message}"`);
     const [name = ""] = refused;
-    if (isForDomain && !model.at(name).isEarlier && steps.length === 1 && this.#dice.chance(0.7)) {
+    if (isForDomain && steps.length === 1 && this.#dice.chance(0.7)) {
       const [choice = "", recreate = ""] = stepsIn(name, refusal.message);
       this.#told.push(choice);
       await this.#story.tell(choice);
@@ -133,13 +132,13 @@ class Simulation {
     assert.ok(!remains, `8: following the advice hasn't ended "${message.text}: ${message.remedy}" on ${host}`);
   }
 
-  /** Users know which deployment is theirs, and upgrade before they use the new label, as the messages say. */
+  /** Users know which deployment is theirs. */
   #isSensible(step: string): boolean {
     const model = this.#model;
     const [name = "", verb = "", , target = ""] = step.split(" ");
     const isOwners = (host: string): boolean => (model.ownerFacts?.deployment ?? "shop") === model.at(host).deployment;
-    if (step.includes("=")) return isOwners(name) && model.at(name).sight!.spans && model.named(({ isEarlier }) => isEarlier).length === 0;
-    if (verb === "move") return isOwners(target) && !model.at(target).isEarlier;
+    if (step.includes("=")) return isOwners(name) && model.at(name).sight!.spans;
+    if (verb === "move") return isOwners(target);
     return verb !== "share" || isOwners(name);
   }
 
@@ -159,12 +158,7 @@ class Simulation {
         model.named(({ isAlive }) => !isAlive),
       ),
     );
-    await this.#takeAll(
-      each(
-        "upgrade",
-        model.named(({ isEarlier }) => isEarlier),
-      ),
-    );
+    if (this.#hasUpgrades) await this.#takeAll(each("restart", HOSTS));
     await this.#takeAll([
       ...each(
         "lists",
@@ -188,7 +182,7 @@ class Simulation {
   }
 }
 
-/** `earlier`: the version with which the hosts begin. */
+/** `earlier`: the version with which the hosts begin. Each restart of a daemon is then an upgrade. */
 export const simulate = (seed: number, earlier?: Version): Promise<void> => new Simulation(seed, earlier).run();
 
 /** `npm run nightly` begins elsewhere each time, and goes on for longer. */

@@ -14,7 +14,7 @@ export function draw(dice: Random, choices: readonly Choice[]): string {
 export function drawSteps(dice: Random, model: Model): string[] {
   const name = dice.pick(["a", "a", "b", "b", "b", "c", "c", LAPTOP]);
   const steps = draw(dice, [...ofTrouble(dice, model, name), ...(model.at(name).isAlive ? ofUsers(dice, model, name) : [])]).split(", ");
-  const isStirring = steps.some((step) => / (join|crash|restart|upgrade|reboot|cut|mend)/.test(step));
+  const isStirring = steps.some((step) => / (join|crash|restart|reboot|cut|mend)/.test(step));
   return isStirring && dice.chance(0.8) ? [...steps, `${MANAGER} waits`] : steps;
 }
 
@@ -46,10 +46,10 @@ function ofUsers(dice: Random, model: Model, name: string): Choice[] {
     host.deployment === "shop" &&
     (model.ownerFacts?.deployment ?? "shop") === "shop" &&
     !(model.owner === undefined && model.at("c").deployment !== "shop");
-  const canMove = model.isCurrent(MANAGER) && !model.at(MANAGER).isCut && model.owner !== undefined && name !== LAPTOP && !host.isEarlier;
+  const canMove = model.isCurrent(MANAGER) && !model.at(MANAGER).isCut && model.owner !== undefined && name !== LAPTOP;
   const isMovable = canMove && host.choice !== "separate" && model.ownerFacts?.deployment === host.deployment;
   const owner = model.hosts.get(model.owner ?? "")?.isAlive && model.owner !== name ? model.owner : undefined;
-  const mayLabel = model.named(({ isEarlier }) => isEarlier).length === 0 && host.deployment === "shop";
+  const mayLabel = host.deployment === "shop";
   const isEverywhere = model.named(({ isAlive }) => !isAlive).length === 0;
   return [
     [host.isUp ? 4 : 12, true, up(name)],
@@ -65,11 +65,9 @@ function ofUsers(dice: Random, model: Model, name: string): Choice[] {
     [2, isMovable && owner !== undefined, `${owner} ${dice.pick(["rm db", "down"])}, ${name} down, ${up(name)}`],
     [1, isMovable && owner !== undefined && model.isInTouch(owner), `${owner} stop db, ${MANAGER} move shop/db ${name}`],
     [1, isMovable, `${MANAGER} move shop/db ${name} force`],
-    [1, host.isUp && !host.isEarlier && host.deployment === "shop", `${name} share`],
-    [1, host.isUp && !host.isEarlier && dice.chance(0.4), `${name} separate`],
+    [1, host.isUp && host.deployment === "shop", `${name} share`],
+    [1, host.isUp && dice.chance(0.4), `${name} separate`],
     [1, mayLabel && host.has("db"), `${name} up ${db.replace(/=.*/, "")}=${dice.pick(["true", "false"])}`],
-    [5, host.isEarlier && model.named(({ isUp }) => isUp).length > 1, `${name} upgrade`],
-    [1, host.isEarlier, `${name} upgrade`],
     [4, true, "advice"],
   ];
 }

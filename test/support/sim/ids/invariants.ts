@@ -24,7 +24,7 @@ const visited = ({ sites }: Sight): string[] => sites.flatMap(({ isOfCluster, ba
 
 /** 1. No owner changes without `move`, and the id stays. */
 function onlyMoveChangesTheOwner({ model, host, sight }: Subject): void {
-  if (host.isOlder || (host.name !== MANAGER && !model.isInTouch(host))) return;
+  if (host.name !== MANAGER && !model.isInTouch(host)) return;
   const allowed = model.ownersFor(host).map(shownName);
   assert.ok(allowed.includes(sight.owner!), `1: ${host.name} shows the owner "${sight.owner}" instead of "${allowed.join('" or "')}"`);
   assert.equal(sight.id, ID, `1: ${host.name} shows the id "${sight.id}"`);
@@ -35,18 +35,17 @@ function onlyTheOwnerAnswers({ model, host, sight }: Subject): void {
   const { name } = host;
   const owners = model.ownersFor(host).flatMap((one) => (one.isJoined ? one.name : []));
   // A host that is out of touch may still say that it serves.
-  if (model.isInTouch(host) && !host.isOlder) assert.deepEqual(without(sight.vip, ...owners), [], `2: the VIP on ${name} leads to a spare`);
+  if (model.isInTouch(host)) assert.deepEqual(without(sight.vip, ...owners), [], `2: the VIP on ${name} leads to a spare`);
   if (!model.takesPart(host) || sight.db === null) return;
-  // Version 0.6.0 decides by itself whether it keeps its own copy.
-  assert.deepEqual(without(sight.db, ...owners, host.isOlder ? name : ""), [], `2: db on ${name} leads to other data than the owner's`);
+  assert.deepEqual(without(sight.db, ...owners), [], `2: db on ${name} leads to other data than the owner's`);
   const owner = model.owner!;
-  if (host.isOlder || !model.isSure || !model.isCurrent(host) || !model.isCurrent(owner)) return;
+  if (!model.isSure || !model.isCurrent(host) || !model.isCurrent(owner)) return;
   if (model.takesPart(owner) && runs(owner.sight, "db")) assert.deepEqual(sight.db, [owner.name], `2: db on ${name} misses its owner`);
 }
 
 /** 2. Members reach each other's apps, with or without the id in their files. */
 function membersAreOneProject({ model, host, sight }: Subject): void {
-  const isServing = (one: HostFacts): boolean => model.takesPart(one) && model.isCurrent(one) && !one.isOlder && one.name !== LAPTOP;
+  const isServing = (one: HostFacts): boolean => model.takesPart(one) && model.isCurrent(one) && one.name !== LAPTOP;
   if (!model.isSure || !isServing(host) || sight.app === null) return;
   const apps = model.hosts.filter((one) => isServing(one) && one.deployment === "production" && runs(one.sight, "app"));
   if (apps.length > 0) assert.ok(sight.app.length > 0, `2: app on ${host.name} leads nowhere, although it runs on ${apps[0]!.name}`);
@@ -54,7 +53,7 @@ function membersAreOneProject({ model, host, sight }: Subject): void {
 
 /** 3. Other, separate and waiting copies only reach their own host, and a laptop with its own copy is one of them. */
 function outsidersStayOut({ model, host, sight }: Subject): void {
-  if (host.isOlder || model.takesPart(host) || sight.db === null) return;
+  if (model.takesPart(host) || sight.db === null) return;
   const what = `3: the copy on ${host.name} is "${model.membershipOf(host)}"`;
   assert.deepEqual(without([...sight.db, ...sight.app!], host.name), [], `${what}, but reaches other hosts`);
   if (runs(sight, "db") && model.isCurrent(host) && model.isSure) assert.deepEqual(sight.db, [host.name], `${what}, but lacks its own db`);
@@ -64,14 +63,14 @@ function outsidersStayOut({ model, host, sight }: Subject): void {
 function nothingReachesOutsiders({ model, host, sight }: Subject): void {
   if (!model.isInTouch(host)) return;
   const reached = [...(model.takesPart(host) ? [...(sight.db ?? []), ...(sight.app ?? [])] : []), ...visited(sight)];
-  const isOutsider = (one: HostFacts): boolean => !one.isOlder && !model.takesPart(one) && model.isCurrent(one);
+  const isOutsider = (one: HostFacts): boolean => !model.takesPart(one) && model.isCurrent(one);
   for (const other of reached.map((name) => model.at(name)))
     assert.ok(!isOutsider(other), `3: ${host.name} reaches the copy on ${other.name}, which is "${model.membershipOf(other)}"`);
 }
 
 /** 6. Every spare has a message, a waiting copy has exactly one warning, and no host is told that it is something else. */
 function hostsTell({ model, host, sight }: Subject): void {
-  if (host.isOlder || !model.isCurrent(host) || !model.isSure || sight.db === null) return;
+  if (!model.isCurrent(host) || !model.isSure || sight.db === null) return;
   const { name } = host;
   const membership = model.membershipOf(host);
   const expected: Readonly<Record<string, boolean>> = {
@@ -79,7 +78,6 @@ function hostsTell({ model, host, sight }: Subject): void {
     "project-waiting": membership === "waiting",
     "project-other": membership === "other" && host.id !== undefined,
     "project-clash": membership === "other" && host.id === undefined,
-    ...(!model.hosts.some(({ isOlder }) => isOlder) && { "project-id-idle": false }),
   };
   for (const [code, isDue] of Object.entries(expected))
     assert.equal(hasCode(sight, code), isDue, `6: the copy on ${name} is "${membership}", and ${isDue ? "lacks" : "has"} ${code}`);
@@ -105,7 +103,7 @@ export function checkInvariants(model: Model): void {
     for (const check of OF_EACH_HOST) check({ model, host, sight: host.sight! });
 }
 
-/** 4. The id, an upgrade and a downgrade change no answer on the servers that run the project. `before`: their sights, by host. */
+/** 4. The id changes no answer on the servers that run the project. `before`: their sights, by host. */
 export function checkSameAnswers(model: Model, before: ReadonlyMap<string, Sight>): void {
   for (const [name, { db }] of before) assert.deepEqual(model.at(name).sight!.db, db, `4: db on ${name} no longer leads to "${db}"`);
 }

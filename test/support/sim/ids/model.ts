@@ -21,8 +21,6 @@ export class HostFacts {
   /** In the words of data-stories.ts. The first is `db`. */
   file: readonly string[];
   id: string | undefined;
-  /** Whether it runs version 0.6.0. */
-  isOlder = false;
   isJoined = false;
   isAlive = true;
   isCut = false;
@@ -157,13 +155,12 @@ export class Model {
   }
 
   #followMachine(host: HostFacts, verb: string): void {
-    const isNewDaemon = ["restart", "upgrade", "downgrade"].includes(verb);
+    const isNewDaemon = verb === "restart";
     if (isNewDaemon || ["join", "crash", "reboot", "reinstall", "restore", "rollback", "cut", "mend"].includes(verb)) this.isStirred = true;
     if (verb === "waits") this.isStirred = false;
     if (isNewDaemon) host.isSilent = true;
     if (["lists", "reboot", "up", "rm", "down", "recreate"].includes(verb)) host.isSilent = false;
     if (isNewDaemon || verb === "reboot" || verb === "crash") host.isAlive = verb !== "crash";
-    if (verb === "upgrade" || verb === "downgrade") host.isOlder = verb === "downgrade";
     if (verb === "cut" || verb === "mend") host.isCut = verb === "cut";
     if (verb === "join") host.isJoined = true;
     if (verb !== "reinstall") return;
@@ -211,15 +208,14 @@ export class Model {
   }
 
   #isWitness(host: HostFacts): boolean {
-    return this.isCurrent(host) && !host.isOlder && host.name !== LAPTOP;
+    return this.isCurrent(host) && host.name !== LAPTOP;
   }
 
   /** Call this after the invariants have been checked. */
   learn(): void {
     for (const host of this.hosts.filter(({ isAlive, sight }) => isAlive && sight !== undefined)) {
       const sight = host.sight!;
-      const isByOlderRules = host.isOlder || this.owner === undefined;
-      const isApart = isByOlderRules ? !sight.spans || this.#usesOwnCopy(host) : !this.takesPart(host);
+      const isApart = this.owner === undefined ? !sight.spans || this.#usesOwnCopy(host) : !this.takesPart(host);
       host.hasBeenMember ||= sight.spans && !isApart;
       host.hasHadDb ||= host.has("db");
       host.hasOwnData ||= isApart && runs(sight, "db");

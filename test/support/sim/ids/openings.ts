@@ -15,8 +15,6 @@ interface Opening {
   /** The production's Compose file is one of these. */
   readonly files: readonly string[];
   readonly stranger?: Stranger;
-  /** The hosts that begin with version 0.6.0. */
-  readonly older?: string;
   /** A worker that runs the project before it joins. */
   readonly alone?: string;
   /** Whether the files only get their id through the steps. */
@@ -33,10 +31,10 @@ const OPENINGS: readonly Opening[] = [
   { files: PLAIN, first: "X up", next: "Y up, a backup, X stop db, a move shop/db Y" },
   { files: SITES, stranger: "staging", first: "X up", next: "Y up, c up" },
   { files: SITES, lacksId: true, first: `X up, Y up, X id ${ID}`, next: "a snapshot" },
-  { files: ANY, older: "b c l", first: "X up DB", next: "Y up" },
+  { files: ANY, first: "X up DB", next: "Y up" },
   { files: ANY, stranger: "other id", first: "X up", next: "c up, l up" },
   { files: PLAIN, lacksId: true, first: `X up DB, Y up REST, Y id ${ID}, X id ${ID}`, next: "Y up" },
-  { files: SITES, older: "a b", first: "X up, Y up, b upgrade, b lists, a upgrade, a lists, a waits", next: "c up" },
+  { files: SITES, first: "X up, Y up, b restart, b lists, a restart, a lists, a waits", next: "c up" },
   { files: ANY, alone: "c", first: "X up", next: "l up REST" },
   { files: ANY, stranger: "no id", first: "X up", next: "X down, c up" },
   { files: SITES, first: "X up", next: "Y up REST, X down, Y down, Y up, c up" },
@@ -71,7 +69,6 @@ export function drawBeginning(dice: Random, turn: number): Beginning {
   const file = dice.pick(opening.files).split(" ");
   const model = new Model(HOSTS.map((name) => new HostFacts(name, file)));
   if (opening.stranger !== undefined) makeStranger(dice, model.at("c"), opening.stranger);
-  for (const name of opening.older?.split(" ") ?? []) model.at(name).isOlder = true;
   const idOf = (name: string): string | undefined => {
     if (name === "c" && opening.stranger === "other id") return OTHER_ID;
     return opening.lacksId || (name === "c" && opening.stranger === "no id") ? undefined : ID;
@@ -81,8 +78,7 @@ export function drawBeginning(dice: Random, turn: number): Beginning {
     ...(name === opening.alone ? [`${name} up ${file.join(" ")}`] : []),
     `${name} join`,
   ]);
-  // A host of version 0.6.0 can't bring the id.
-  const [x = "", y = ""] = opening.older?.includes("c") ? "ab" : dice.pick(["ab", "ba"]);
+  const [x = "", y = ""] = dice.pick(["ab", "ba"]);
   const spelled = (steps: string): string[] =>
     steps
       .replaceAll("X", x)

@@ -7,7 +7,7 @@ import { type Random, random } from "../../random.ts";
 import { stepsIn } from "../data/advice.ts";
 import { LAPTOP, MANAGER } from "../data/model.ts";
 import { look, type Sight } from "../data/sights.ts";
-import { DataStory, serviceIn, type Version } from "../data-stories.ts";
+import { DataStory, serviceIn } from "../data-stories.ts";
 import { CODES, waysOut } from "./advice.ts";
 import { checkInvariants, checkSameAnswers } from "./invariants.ts";
 import type { HostFacts, Model } from "./model.ts";
@@ -27,16 +27,13 @@ class Simulation {
   readonly #beginning: Beginning;
   readonly #model: Model;
   readonly #story: DataStory;
-  readonly #olderHosts: readonly string[];
   readonly #told: string[] = [];
 
-  constructor(seed: number, older: Version) {
+  constructor(seed: number) {
     this.#dice = random(seed);
     this.#beginning = drawBeginning(this.#dice, seed);
     this.#model = this.#beginning.model;
-    this.#olderHosts = this.#model.hosts.flatMap(({ name, isOlder }) => (isOlder ? name : []));
-    this.#story = new DataStory(Object.fromEntries(this.#olderHosts.map((name) => [name, older])));
-    this.#story.older = older;
+    this.#story = new DataStory();
   }
 
   async run(): Promise<void> {
@@ -48,8 +45,7 @@ class Simulation {
       for (let count = 0; count < DRAWS; count++) await this.#takeAll(drawSteps(this.#dice, this.#model));
       await this.#end();
     } catch (error) {
-      const hosts = `with version 0.6.0 on "${this.#olderHosts.join(" ")}"`;
-      throw new Error(`${(error as Error).message}\n${hosts}, after these steps: ${this.#told.join(", ")}`, { cause: error });
+      throw new Error(`${(error as Error).message}\nafter these steps: ${this.#told.join(", ")}`, { cause: error });
     }
   }
 
@@ -114,7 +110,7 @@ class Simulation {
   /** The sights whose answers this step mustn't change. */
   #lastingAnswers(host: HostFacts, verb: string): Map<string, Sight> {
     const model = this.#model;
-    const isHarmless = ["upgrade", "downgrade", "lists"].includes(verb) || (verb === "id" && host.id === undefined && host.hasBeenMember);
+    const isHarmless = verb === "lists" || (verb === "id" && host.id === undefined && host.hasBeenMember);
     const isSettled = !model.isStirred && (model.owner === undefined || model.isSure);
     const servers = model.hosts.filter((one) => one.isAlive && one.sight?.spans && one.name !== LAPTOP);
     return new Map(isHarmless && isSettled ? servers.map(({ name, sight }) => [name, sight!]) : []);
@@ -138,8 +134,7 @@ class Simulation {
   }
 
   #messages(): Message[] {
-    const hosts = this.#model.hosts.filter(({ isOlder }) => !isOlder);
-    return hosts.flatMap((host) => host.sight!.messages.flatMap((one) => (CODES.includes(one.code) ? { ...one, host } : [])));
+    return this.#model.hosts.flatMap((host) => host.sight!.messages.flatMap((one) => (CODES.includes(one.code) ? { ...one, host } : [])));
   }
 
   /** 6. Takes one way out of one message, with what its commands say in turn. The message has to go. */
@@ -160,14 +155,13 @@ class Simulation {
     assert.ok(!remains, `6: following the advice hasn't ended "${text}: ${remedy}" on ${host.name}`);
   }
 
-  /** Everything recovers and is upgraded, and the users follow the advice until there is none. */
+  /** Everything recovers, and the users follow the advice until there is none. */
   async #end(): Promise<void> {
     const model = this.#model;
     const each = (verb: string, isDue: (host: HostFacts) => boolean): Promise<void> =>
       this.#takeAll(model.hosts.filter(isDue).map(({ name }) => `${name} ${verb}`));
     await each("mend", ({ isCut }) => isCut);
     await each("reboot", ({ isAlive }) => !isAlive);
-    await each("upgrade", ({ isOlder }) => isOlder);
     await each("lists", ({ isSilent }) => isSilent);
     await this.#take(`${MANAGER} waits`);
     // No living server knows of the last move.
@@ -177,5 +171,4 @@ class Simulation {
   }
 }
 
-/** `older`: version 0.6.0. */
-export const simulate = (seed: number, older: Version): Promise<void> => new Simulation(seed, older).run();
+export const simulate = (seed: number): Promise<void> => new Simulation(seed).run();

@@ -15,7 +15,7 @@ export function drawSteps(dice: Random, model: Model): string[] {
   const host = model.at(dice.pick(["a", "a", "b", "b", "b", "c", "c", LAPTOP]));
   const ofLiving = host.isAlive ? [...ofCompose(dice, model, host), ...ofWeft(dice, model, host)] : [];
   const steps = draw(dice, [...ofTrouble(model, host), ...ofRestores(dice, model), ...ofLiving]).split(", ");
-  const isStirring = steps.some((step) => / (join|crash|restart|upgrade|downgrade|reboot|restore|rollback|cut|mend)/.test(step));
+  const isStirring = steps.some((step) => / (join|crash|restart|reboot|restore|rollback|cut|mend)/.test(step));
   return isStirring && dice.chance(0.8) ? [...steps, `${MANAGER} waits`] : steps;
 }
 
@@ -31,7 +31,6 @@ function ofTrouble(model: Model, host: HostFacts): Choice[] {
   const { name } = host;
   const isWorker = name !== MANAGER;
   const replace = `${name} crash, ${MANAGER} expel ${name}, ${name} reinstall, ${copyFiles(host)}, ${name} join`;
-  const mayDowngrade = isWorker && !host.isOlder && host.deployment === "production" && model.takesPart(host) && model.isWhole;
   return [
     [1, host.isAlive, `${name} crash`],
     [1, host.isAlive && !host.isCut, `${name} cut`],
@@ -40,8 +39,6 @@ function ofTrouble(model: Model, host: HostFacts): Choice[] {
     [1, host.isAlive, `${name} restart`],
     [12, host.isAlive && host.isSilent, `${name} lists`],
     [host === model.owner ? 2 : 1, hasManager(model) && isWorker && !host.isCut, replace],
-    [3, host.isOlder && host.isAlive, `${name} upgrade`],
-    [1, mayDowngrade && model.isSure, `${name} downgrade, ${name} lists`],
     [model.isStirred ? 12 : 1, true, `${MANAGER} waits`],
   ];
 }
@@ -69,7 +66,7 @@ function ofCompose(dice: Random, model: Model, host: HostFacts): Choice[] {
   const isProduction = host.deployment === "production";
   const other = dice.pick(model.hosts.filter((one) => one !== host));
   const mayRecreate = model.isCurrent(host) && model.isSure && !model.at(MANAGER).isCut;
-  const mayLeave = mayRecreate && name === "c" && host !== model.owner && !host.isOlder && host.choice === undefined;
+  const mayLeave = mayRecreate && name === "c" && host !== model.owner && host.choice === undefined;
   return [
     [host.isUp ? 4 : 14, true, up(host)],
     [3, isProduction, `${name} up ${rest.join(" ")}`],
@@ -91,8 +88,8 @@ function ofWeft(dice: Random, model: Model, host: HostFacts): Choice[] {
   const { name } = host;
   const owner = model.owner!;
   const isMovable = hasManager(model) && mayOwn(model, host);
-  const mayChoose = host.isUp && !host.isOlder && !model.ownersFor(host).includes(host);
-  const isPlain = model.hosts.every(({ id, isOlder }) => id !== undefined && !isOlder);
+  const mayChoose = host.isUp && !model.ownersFor(host).includes(host);
+  const isPlain = model.hosts.every(({ id }) => id !== undefined);
   return [
     [2, isMovable && model.isSure && model.isInTouch(owner), `${owner.name} stop db, ${MANAGER} move shop/db ${name}`],
     [1, isMovable, `${MANAGER} move shop/db ${name} force`],

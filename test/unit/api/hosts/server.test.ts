@@ -1,6 +1,5 @@
 // The cluster's port with real certificates: a manager and workers on loopback, who is let in, and what ends a stream.
 
-// @needs ipv6
 import { createHash, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -10,6 +9,8 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { connectManager, connectPeer, enrol, findShut, type ManagerConnection } from "../../../../src/api/hosts/client.ts";
 import { refusal } from "../../../../src/api/hosts/guard.ts";
 import { sendProbe, whatIsShut } from "../../../../src/api/hosts/port-probe.ts";
+// @needs ipv6
+import { findReach } from "../../../../src/api/hosts/reach.ts";
 import { type Listening, type ListenOptions, listenBetween } from "../../../../src/api/hosts/server.ts";
 import { ACCESS, BETWEEN } from "../../../../src/api/hosts/services.ts";
 import { SERVICES } from "../../../../src/api/proto.ts";
@@ -124,6 +125,17 @@ async function join(name: string, number: number, at = `127.0.0.1:${port}`): Pro
   closers.push(() => host.link.close());
   return host;
 }
+
+it("refuses to join a manager that is too old to describe itself, before it tests any port", async () => {
+  const { secret } = await cluster.manager.createToken({ role: "worker", ttlS: 60, uses: 1 });
+  const manager = `127.0.0.1:${port}`;
+  const own = { addresses: ["127.0.0.1"], port: 0, isRoaming: true, hasFreePorts: true, version: "0.8.0" };
+  const probing = { probeUdpPorts: () => expect.unreachable(), vxlanPort: 0, espPort: 0 };
+  await expect(findReach({ ...own, manager, authority: authority.certificate, secret }, probing)).rejects.toMatchObject({
+    code: "FORBIDDEN",
+    message: `manager ${manager} has a version of Weft before 0.7.0 with protocol 0, but this host has Weft 0.8.0 with protocol 2, and only works with protocol 1 or later: upgrade Weft on manager ${manager}`,
+  });
+});
 
 describe("hosts of a cluster", () => {
   it("join, claim, publish and follow over IPv4 and IPv6, and leave", async () => {
@@ -546,7 +558,7 @@ it("finds out between members which ports for overlays are closed", async () => 
   expect(await shut(false)).toEqual([]);
   heard.clear();
   expect(await shut(false)).toEqual([expect.stringContaining("UDP port 4500 of host c")]);
-  // One that is away, or of an earlier version, says nothing.
+  // One that is away says nothing.
   expect(await findShut({ ...request, place: `127.0.0.1:${await freePort()}`, needs: { plain: true, encrypted: true } }, all)).toBeNull();
 });
 

@@ -1,7 +1,9 @@
 // Which workers get a change immediately, which later, and which never.
+
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { concernedBy } from "../../../../src/cluster/manager/concerns.ts";
 import { type Batch, BEAT_MS, type ManagerLink, newsMs } from "../../../../src/cluster/protocol.ts";
+import { PROTOCOL_WORDS } from "../../../../src/cluster/protocol-number.ts";
 import type { NodeRow } from "../../../../src/cluster/rows.ts";
 import { endpointRow, idOf, nothingKnown, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 
@@ -118,7 +120,7 @@ it("sends all endpoints to a host whose network has a policy about other network
   const peers = [{ kind: "sandboxes", selector: {}, networks: {} } as const];
   const policies = [{ name: "p", createdAt: web.createdAt, subject: {}, ingress: [{ peers, ports: [] }] }];
   for (const node of cluster.manager.replica.nodes.values())
-    await cluster.manager.linkFor(node.id).describe({ ...nothingKnown(node), features: ["policies"] });
+    await cluster.manager.linkFor(node.id).describe({ ...nothingKnown(node), features: [...PROTOCOL_WORDS, "second-port"] });
   await cluster.manager.linkFor(cluster.first.id).changeNetwork({ before: web, after: { ...web, policies } });
   await pass(1000);
   const got = ({ batches }: Worker): boolean => batches.some(({ rows }) => rows.some(({ key }) => key.startsWith(`endpoint/${db.id}`)));

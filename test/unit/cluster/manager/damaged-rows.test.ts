@@ -1,9 +1,10 @@
 // A row that a manager can't read isn't a row that was deleted: what depends on it stays, and other hosts learn that it is damaged.
+
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Replica } from "../../../../src/cluster/replica.ts";
-import { addressKey, DEPLOY_KEY, NEEDS_KEY, networkClaimsKey, networkKey, nodeKey, serviceKey } from "../../../../src/cluster/rows.ts";
+import { addressKey, DEPLOY_KEY, NEEDS_KEY, networkClaimsKey, nodeKey, serviceKey } from "../../../../src/cluster/rows.ts";
+import { FEATURES_OF_PREVIOUS_RELEASE } from "../../../../src/previous-release/hosts.ts";
 import { PROJECT_NETWORK_LABEL } from "../../../../src/records/network-claims.ts";
-import type { Json } from "../../../../src/store/store.ts";
 import { Following, hostRequest, idOf, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 import { DamagedStore } from "../../../support/fakes/damaged-store.ts";
 
@@ -52,18 +53,12 @@ it("removes no project's network while a host's claims are damaged", async () =>
   expect(retired).toEqual([NETWORK.id]);
 });
 
-it("still refuses a host that would ignore an allowlist while the cluster's needs are damaged", async () => {
-  const listed = { ...overlayRecord("cell", ["10.2.0.0/24"], 4097), options: { "weft.egress": "none" } };
-  await cluster.manager.close();
-  await store.commit({
-    puts: [
-      { key: networkKey(listed.id), value: listed as unknown as Json },
-      { key: NEEDS_KEY, value: { egress: "networks with option weft.egress" } },
-    ],
-  });
+it("still refuses a host of the previous release while the cluster's needs are damaged", async () => {
   await damage(NEEDS_KEY);
   const { secret } = await cluster.manager.createToken({ role: "worker", ttlS: 3600, uses: 1 });
-  await expect(cluster.manager.admit({ ...hostRequest("old", 2, secret), features: [] })).rejects.toThrow("weft.egress");
+  await expect(cluster.manager.admit({ ...hostRequest("old", 2, secret), features: FEATURES_OF_PREVIOUS_RELEASE })).rejects.toThrow(
+    "the cluster needs protocol 2",
+  );
 });
 
 it("doesn't begin the deploy rule again, which would admit all members, while its row is damaged", async () => {

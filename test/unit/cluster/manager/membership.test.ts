@@ -163,7 +163,6 @@ describe("joining", () => {
     await refused({ networks }, "FORBIDDEN", /name web.*10\.0\.0\.0\/8 of network mine.*VNI 4097 of network other/);
     await refused({ name: "a" }, "ALREADY_EXISTS", /host named a.*weft node rm --force a/);
     await refused({ addresses: ["2001:DB8::1"] }, "ADDRESS_IN_USE", /address of host a/);
-    await refused({ version: "1.0.0" }, "FORBIDDEN", /version 1\.0\.0 .* a has 0\.1\.0/);
     await refused({ addresses: [] }, "INVALID_ARGUMENT", /host b can't be stored: .*addresses/);
     await refused({ addresses: ["nonsense"] }, "INVALID_ARGUMENT", /nonsense/);
     expect(cluster.manager.replica.revision).toBe(revision);
@@ -239,7 +238,7 @@ describe("the keys of gossip", () => {
   it("turn every 12 hours, one at a time", async () => {
     const { RingRotator } = await import("../../../../src/cluster/manager/ring.ts");
     const { Ledger } = await import("../../../../src/cluster/manager/ledger.ts");
-    const ledger = await Ledger.open(cluster.options.store);
+    const ledger = await Ledger.open(cluster.options.store, "0.8.0");
     const rotator = new RingRotator(ledger, cluster.clock, cluster.options.randomBytes);
     const before = ledger.replica.ring!;
     await rotator.check();

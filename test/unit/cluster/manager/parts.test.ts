@@ -1,7 +1,6 @@
 // A host has what it takes part in: the endpoints of its own networks, and keys for the hosts on its encrypted ones. Managers know from
 // the rows what hosts use: simulated hosts can't be asked.
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { FEATURES, PARTS } from "../../../../src/cluster/features.ts";
 import { ROWS } from "../../../../src/cluster/member/options.ts";
 import { CLUSTER_KEY, nodeKey } from "../../../../src/cluster/rows.ts";
 import { Inputs } from "../../../../src/controller/state/inputs.ts";
@@ -230,9 +229,7 @@ describe("a manager", () => {
   });
 
   it("names a host about which it knows nothing", async () => {
-    d!.host.features = FEATURES.filter(({ name }) => name !== PARTS);
-    await cluster.finish(startControlled(d!.host, countingBytes(), undefined, false, d));
-    await cluster.settle();
+    await cluster.finish(a!.store.commit({ deletes: [`cluster/rows/in-use/${d!.host.nodeId}`] }));
     expect(sentences((await publish("web", "8000:80")).warnings)).toEqual([
       "host host4 didn't confirm in time that port 8000/tcp is free there: `weft status` on that host warns if it isn't",
     ]);

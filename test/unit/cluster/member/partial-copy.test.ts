@@ -1,13 +1,10 @@
-// A worker whose copy has only some endpoints, with versions that expect it to have all.
-import { expect, it, onTestFinished, vi } from "vitest";
+// A worker whose copy has only some endpoints.
+import { expect, it, onTestFinished } from "vitest";
 import { systemTimers } from "../../../../src/base/clock.ts";
-import { PLACE_KEY, StoredCopy } from "../../../../src/cluster/member/copy.ts";
-import { Session } from "../../../../src/cluster/member/session.ts";
+import { StoredCopy } from "../../../../src/cluster/member/copy.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
-import type { Connection } from "../../../../src/cluster/wire.ts";
-import { endpointRow, Following, nothingKnown, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
+import { endpointRow, Following, overlayRecord, TestCluster } from "../../../support/fakes/cluster.ts";
 import { MemoryStore } from "../../../support/fakes/memory-store.ts";
-import { stoppedTimers } from "../../../support/fakes/stopped-timers.ts";
 
 const web = overlayRecord("web");
 
@@ -22,30 +19,13 @@ async function workerWithPart() {
   return { ...b, first };
 }
 
-it("gets all endpoints from a manager that knows no parts", async () => {
-  const { node, link, first } = await workerWithPart();
-  const replica = new Replica();
-  replica.apply(first);
-  const earlier: Connection = { ...link, follow: ({ wantsPart, part, ...request }, signal) => link.follow(request, signal), close() {} };
-  const { store, revision, isWhole, ...facts } = nothingKnown(node);
-  const session = new Session({
-    ...{ replica, managers: () => ["a"], connect: async () => earlier, describe: () => facts },
-    ...{ applied() {}, connected() {}, lost: async () => {}, isOutdated: async () => false, removed() {}, log() {} },
-    ...{ nowIso: () => "now", timers: stoppedTimers, random: Math.random },
-  });
-  session.start();
-  onTestFinished(() => session.stop());
-  await vi.waitUntil(() => session.state === "following", 30_000);
-  expect([replica.part, replica.endpointsOf(web.id).size]).toEqual([null, 1]);
-});
-
-it("leaves a copy on disk with which an earlier version asks for all endpoints", async () => {
-  const { node, link, first } = await workerWithPart();
+it("has the same part and revision after a restart", async () => {
+  const { first } = await workerWithPart();
   const disk = new MemoryStore();
   const copy = await StoredCopy.open(disk, new Replica(), systemTimers, ({ message }) => expect.unreachable(message));
   copy.add(first);
   await copy.end();
-  const { store, revision } = (await disk.get(PLACE_KEY))!.value as { store: string; revision: number };
-  const { rows } = await new Following(link, node, { store, revision }).next();
-  expect(rows.filter(({ key }) => key.startsWith("endpoint/"))).toHaveLength(1);
+  const replica = new Replica();
+  await StoredCopy.open(disk, replica, systemTimers, ({ message }) => expect.unreachable(message));
+  expect([replica.part, replica.revision]).toEqual([new Set(), first.revision]);
 });

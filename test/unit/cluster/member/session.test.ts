@@ -12,7 +12,7 @@ it("lets a stopping session take answers that come soon, and gives up the other 
   const { store, revision, isWhole, ...facts } = nothingKnown(node);
   const session = new Session({
     ...{ replica: new Replica(), managers: () => ["a"], connect: async () => ({ ...link, close() {} }), describe: () => facts },
-    ...{ applied() {}, connected() {}, lost: async () => {}, isOutdated: async () => false, removed() {}, log() {} },
+    ...{ check() {}, applied() {}, connected() {}, lost: async () => {}, isOutdated: async () => false, removed() {}, log() {} },
     ...{ nowIso: () => "now", timers: systemTimers, random: Math.random },
   });
   session.start();

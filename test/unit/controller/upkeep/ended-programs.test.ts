@@ -1,6 +1,6 @@
 // When a host gives up on the programs of a host that is away. test/e2e/ended-programs.test.ts has real connections.
 import { expect, it, vi } from "vitest";
-import { PORTABLE_FEATURE } from "../../../../src/cluster/portable-hosts.ts";
+import { PORTABLE } from "../../../../src/cluster/host-traits.ts";
 import { AWAY_MS, EndedPrograms } from "../../../../src/controller/upkeep/cluster/ended-programs.ts";
 
 const ROWS = [
@@ -23,7 +23,7 @@ function scene() {
   const abortConnections = vi.fn(async () => 1);
   const context = {
     cluster: {
-      otherNodes: () => [...distances.keys()].map((id) => ({ id, features: [PORTABLE_FEATURE.name] })),
+      otherNodes: () => [...distances.keys()].map((id) => ({ id, features: [PORTABLE] })),
       distances: () => distances,
       endpointsOf: () => ROWS,
     },

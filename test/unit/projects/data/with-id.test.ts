@@ -5,9 +5,6 @@ import { expectRemedy } from "../../../support/diagnostics.ts";
 import { idOf, notesOf, ownerOf, told } from "../../../support/projects/id-stories.ts";
 import { sample } from "../../../support/sample.ts";
 import { look } from "../../../support/sim/data/sights.ts";
-import { earlierVersion } from "../../../support/sim/earlier-hosts.ts";
-
-const version = await earlierVersion("0.6.0");
 
 const PLAIN = "a up db app, b up db app";
 const SITE = "a up db app:site, b up db app:site";
@@ -416,59 +413,6 @@ describe("giving a running project its id", () => {
       () => story.tell("b share"),
     );
     expect(story.databases()).toBe("a>a b>a");
-    expect(idOf(story)).toBe("one");
-  });
-});
-
-describe("version 0.6.0", () => {
-  it("as a manager keeps the id from taking effect, until it is upgraded", async () => {
-    const story = await told("b up db app, c up app", { older: "a", version });
-    const { text } = await expectRemedy(
-      "project-id-idle",
-      () => story.diagnostics("b"),
-      () => story.tell("a upgrade, a lists, a waits"),
-    );
-    expect(text).toContain("the manager a runs an older Weft");
-    await story.tell("b down, a up db app");
-    expect(story.databases()).toBe("a> c>");
-    expect(ownerOf(story)).toBe("b");
-  });
-
-  it("as a worker uses the owner's data, and is a member after its upgrade", async () => {
-    const story = await told(SITE, { older: "b", version });
-    expect(story.databases()).toBe("a>a b>a");
-    await story.tell("b upgrade");
-    expect(story.databases()).toBe("a>a b>a");
-    await story.tell("b lists");
-    expect(story.databases()).toBe("a>a b>a");
-    expect(story.codes()).toEqual(["b second-copy"]);
-  });
-
-  it("as a worker doesn't take over after `down` on the owner", async () => {
-    const story = await told("a up db app:site, a down, b up db app:site, a up db app:site", { older: "b", version });
-    expect(story.databases()).toBe("a>a b>a");
-  });
-
-  it("as a worker keeps its own data without a domain, which waits after its upgrade", async () => {
-    const story = await told(PLAIN, { older: "b", version });
-    expect(story.databases()).toBe("a>a b>b");
-    await story.tell("b upgrade, b lists");
-    expect(story.databases()).toBe("a>a b>b");
-    expect(story.codes()).toEqual(["b project-waiting"]);
-  });
-
-  it.each([
-    [PLAIN, "b downgrade, b lists"],
-    [PLAIN, "a downgrade, a lists, b downgrade, b lists"],
-    ["a up db:vault=false app, b up db:vault=false app", "a downgrade, a lists, b downgrade, b lists"],
-  ])("keeps one database after a downgrade: %s, %s", async (steps, downgrade) => {
-    const story = await told(`${steps}, ${downgrade}, a waits, b down, ${steps.split(", ")[1]}`, { version });
-    expect(story.databases()).toBe("a>a b>a");
-  });
-
-  it("leaves the id in effect after a downgrade and another upgrade", async () => {
-    const story = await told(`${PLAIN}, a downgrade, a lists, a waits, a upgrade, a lists, a waits, a down, c up db app`, { version });
-    expect(story.databases()).toBe("b> c>");
     expect(idOf(story)).toBe("one");
   });
 });

@@ -2,7 +2,7 @@
 
 import { setImmediate } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
-import { PORTABLE_FEATURE } from "../../../../../src/cluster/portable-hosts.ts";
+import { PORTABLE } from "../../../../../src/cluster/host-traits.ts";
 import type { Code } from "../../../../../src/diagnostics/diagnostic.ts";
 import { NETWORK_PREFIX } from "../../../../../src/store/keys.ts";
 import { expectRemedy, sentences } from "../../../../support/diagnostics.ts";
@@ -106,7 +106,7 @@ it("doesn't warn on a portable host, whose programs need no address of the host"
   const { controller, namespaces, host } = cluster.hosts[0] as ControlledHost;
   await cluster.finish(controller.networks.create({ name: "shop", driver: "overlay", ipam: [{ subnet: "10.1.0.0/24" }] }));
   const row = host.cluster!.node(host.nodeId)!;
-  vi.spyOn(host.cluster!, "node").mockReturnValue({ ...row, features: [...row.features!, PORTABLE_FEATURE.name] });
+  vi.spyOn(host.cluster!, "node").mockReturnValue({ ...row, features: [...row.features!, PORTABLE] });
   namespaces.routing.attached = ["10.1.0.0/16"];
   await cluster.finish(controller.sandboxes.create({ name: "web", networks: [{ network: "shop" }] }));
   expect(controller.networks.inspect("shop").network.host).toBeUndefined();
