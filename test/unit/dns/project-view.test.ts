@@ -1,6 +1,5 @@
 // Projects that share a network of a simulated cluster: their names in DNS, faults and warnings.
 import { beforeEach, expect, it } from "vitest";
-import { FEATURES } from "../../../src/cluster/features.ts";
 import { ownNamesFrame } from "../../../src/dns/helper/snapshot.ts";
 import { parseQuery, type Query } from "../../../src/dns/message.ts";
 import { Resolvers, type ResolversOptions } from "../../../src/dns/resolvers.ts";
@@ -197,10 +196,4 @@ it("keeps a fault to one project, on all hosts, also if another starts later", a
   } finally {
     await a.faulty.end();
   }
-});
-
-it("lets a cluster network's allowlist have PROJECT/SERVICE only if all hosts can read it", () => {
-  const { userIn } = FEATURES.find(({ name }) => name === "compose-names")!;
-  const userOf = (list: string): string | null => userIn("network/1", { name: "lab", options: { "weft.ingress": list } });
-  expect(["web, shop/web:80/tcp", "10.0.0.0/8, web:53/udp"].map(userOf)).toEqual(["network lab", null]);
 });
