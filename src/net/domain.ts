@@ -124,11 +124,8 @@ export const isWithin = (path: string, outer: string): boolean => `${path}/`.sta
 /** Reports whether the service's members get its requests. */
 export const leadsToMembers = ({ redirect, to }: Pick<Domain, "redirect" | "to">): boolean => redirect === null && to === undefined;
 
-/** Reports whether it has a restriction, `strip` or `to`. */
-export const hasLaterOptions = (domain: Domain): boolean => isRestricted(domain) || domain.strip !== undefined || domain.to !== undefined;
-
 /** Reports whether it has `token`, `preflight` or `plain`. */
-export const hasRequestOptions = (domain: Domain): boolean => Boolean(domain.passesToken || domain.passesPreflights || domain.isPlain);
+const hasRequestOptions = (domain: Domain): boolean => Boolean(domain.passesToken || domain.passesPreflights || domain.isPlain);
 
 /** Hosts with hundreds of domains look each up several times. Lists of domains never change. */
 const byName = memo((domains: readonly Pick<Domain, "name">[]) => Map.groupBy(domains, ({ name }) => name));

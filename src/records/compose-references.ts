@@ -1,7 +1,6 @@
 // How users write a service of a Compose project: "shop/web".
 //
-// Policies and faults store it as Compose's two labels. Containers keep those through `down` and `up`, and hosts of every version
-// understand them. Under a name that an earlier version doesn't know, a policy would leave the service open on its hosts.
+// Policies and faults store it as Compose's two labels. Containers keep those through `down` and `up`.
 import type { Selector } from "./policies.ts";
 import { COMPOSE_SERVICE_LABEL, type ComposeNames, composeNamesOf, PROJECT_LABEL } from "./projects.ts";
 import type { EndpointRecord, NetworkRecord, SandboxRecord } from "./records.ts";

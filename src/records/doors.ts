@@ -1,5 +1,5 @@
 // The objects that Weft creates for domains: the service `door`, which publishes the ports of HTTP and HTTPS, its network, and its members.
-// They are marked by a label, because hosts of earlier versions refuse networks with a role that they don't know.
+// They are marked by a label.
 import type { PublishedPort, SandboxRecord } from "./records.ts";
 
 export const DOOR_LABEL = "weft.door";

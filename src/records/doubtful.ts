@@ -1,6 +1,6 @@
 // Labels of a container that may come from its image instead of its user. The image's author chooses them, so they grant nothing. But the
 // user may have given them too, so they still close and limit. They are kept apart from the sandbox's `labels`, where code that doesn't
-// know about them, including that of earlier versions, can't trust them by mistake.
+// know about them can't trust them by mistake.
 import { labelKeys, type PolicyRecord } from "./policies.ts";
 
 export interface Doubtful {

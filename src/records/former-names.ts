@@ -5,7 +5,7 @@
 //   former-name/project/NAME/NAME    outlasts `docker compose down`, until `weft project rm`
 //
 // Each host stores those of its own endpoints, and managers those of the cluster's, in the transaction that takes the name away. So no
-// crash comes between the two. The key says everything, and its revision tells its age. Earlier versions ignore these keys.
+// crash comes between the two. The key says everything, and its revision tells its age.
 import type { Id } from "./records.ts";
 
 export const FORMER_NAME_PREFIX = "former-name/";
@@ -90,7 +90,7 @@ export class FormerNames {
     return [...(this.#pools.get(poolOf(wanted)) ?? [])].filter((key) => isWithin(key, wanted));
   }
 
-  /** The keys of networks that don't exist. These include networks that an earlier version has removed. */
+  /** The keys of networks that don't exist. */
   orphans(exists: (network: Id) => boolean): string[] {
     const isOrphan = (pool: string): boolean => pool.startsWith(NETWORKS_PREFIX) && !exists(pool.slice(NETWORKS_PREFIX.length, -1));
     return [...this.#pools].flatMap(([pool, keys]) => (isOrphan(pool) ? [...keys] : []));

@@ -1,6 +1,5 @@
 // A project's id is a label of its networks. Hosts that have the same name and id run one project (src/projects/data).
 
-/** It has no dot, because version 0.6.0 advises users to remove unknown labels that start with `weft.`. */
 export const ID_LABEL = "weft-project-id";
 
 /** Follows "use". */

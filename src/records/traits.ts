@@ -1,4 +1,4 @@
-// How a service and its members differ from those that users create. Traits follow from labels, so records of earlier versions have them.
+// How a service and its members differ from those that users create. Traits follow from labels.
 import { isDoor } from "./doors.ts";
 import { LAPTOP_LABEL } from "./laptops.ts";
 import type { SandboxRecord } from "./records.ts";

@@ -3,7 +3,7 @@
 // The plan is always complete, and nat/ finds out what has changed. For unchanged sandboxes, it contains the same objects as last time,
 // which makes that comparison cheap.
 
-import { SECOND_PORT } from "../../cluster/features.ts";
+import { SECOND_PORT } from "../../cluster/host-traits.ts";
 import { callAddresses, isAtOwnAddresses } from "../../cluster/sites.ts";
 import type { ConfinedPort } from "../../nat/bridge-guard.ts";
 import type {

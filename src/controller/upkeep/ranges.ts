@@ -6,7 +6,7 @@ import { systemTimers, type Timers } from "../../base/clock.ts";
 import { type Job, job } from "../../base/jobs.ts";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import { Tracked } from "../../base/tracked.ts";
-import { DIRECT } from "../../cluster/features.ts";
+import { DIRECT } from "../../cluster/host-traits.ts";
 import type { RangeRow } from "../../cluster/rows.ts";
 import { isSameSite } from "../../cluster/sites.ts";
 import type { NearRange } from "../../nat/types.ts";

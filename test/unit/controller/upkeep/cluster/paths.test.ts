@@ -1,6 +1,5 @@
 // Which other hosts get smaller packets than this host's link carries.
 import { expect, it } from "vitest";
-import { PUBLIC, RELAY } from "../../../../../src/cluster/features.ts";
 import type { NodeRow } from "../../../../../src/cluster/rows.ts";
 import type { ClusterView } from "../../../../../src/cluster/view.ts";
 import { HostPaths } from "../../../../../src/controller/upkeep/cluster/paths.ts";
@@ -8,7 +7,7 @@ import { HostPaths } from "../../../../../src/controller/upkeep/cluster/paths.ts
 it("keeps jumbo frames inside a private network", async () => {
   const host = (number: number, rest: Partial<NodeRow> = {}) => ({
     ...{ id: `${number}`, number, addresses: [`172.31.0.${number}`], vxlanPort: 4789, clusterPort: 7946 },
-    ...{ features: [RELAY, PUBLIC], mtuBytes: 9001, ...rest },
+    ...{ mtuBytes: 9001, ...rest },
   });
   const remote = { isRoaming: true, isRemote: true, public: { address: "198.51.100.130", clusterPort: 7946, espPort: 4500 } } as const;
   const [self, ...others] = [host(1), host(2), host(3, remote), host(4, { ...remote, mtuBytes: 1420 })];
