@@ -40,6 +40,8 @@ export function killServed(parent: number, signal: NodeJS.Signals | 0 = "SIGKILL
 export abstract class EngineHost extends WeftHost {
   readonly machine: Machine;
   readonly address: string;
+  /** For the command line, and for the next daemon. A test can set that of another version. */
+  program = WEFT;
   /** The process that has entered the machine, and waits for the daemon. */
   #parent = 0;
 
@@ -54,12 +56,12 @@ export abstract class EngineHost extends WeftHost {
   }
 
   cli(args: readonly string[]): Promise<Outcome> {
-    return this.execute([WEFT, ...args]);
+    return this.execute([this.program, ...args]);
   }
 
   /** `options`: of `weft daemon`. `by`: a program that starts the daemon. */
   protected spawnWeft(options: readonly string[], by: readonly string[] = []): void {
-    this.#parent = this.machine.serve([...by, WEFT, "daemon", ...options, "--log-format", "text"], `weft-${this.machine.short}`);
+    this.#parent = this.machine.serve([...by, this.program, "daemon", ...options, "--log-format", "text"], `weft-${this.machine.short}`);
   }
 
   /** Starts the daemon with these options, and waits until it is serving. */
