@@ -31,7 +31,8 @@ export interface Shown {
   readonly outputs: Readonly<Partial<Record<Role, Outputs>>>;
 }
 
-export const fixtureNames = (): string[] => readdirSync(FOLDER).flatMap((file) => (file.endsWith(ENDING) ? file.slice(0, -ENDING.length) : []));
+export const fixtureNames = (): string[] =>
+  readdirSync(FOLDER).flatMap((file) => (file.endsWith(ENDING) ? file.slice(0, -ENDING.length) : []));
 
 export function pack(folder: string, name: string): void {
   // This format keeps the fractions of seconds. The time of a file says when a sandbox's program ended.

@@ -18,7 +18,8 @@ export const ADDRESSES = { host: "10.78.0.1", spare: "10.78.0.4", manager: "10.7
 /** The spare machine is a static peer of the host, with one address for each kind of key file. */
 export const KEY_FILES = { "plain.key": ADDRESSES.spare, "handshake.key": "10.78.0.6" } as const;
 /** The encrypted overlay of these peers. */
-export const SECRET_NETWORK = "-d overlay --opt encrypted --subnet 10.93.0.0/24 -o com.docker.network.driver.overlay.vxlanid_list=5003 secret";
+export const SECRET_NETWORK =
+  "-d overlay --opt encrypted --subnet 10.93.0.0/24 -o com.docker.network.driver.overlay.vxlanid_list=5003 secret";
 
 export type Role = keyof typeof ADDRESSES;
 const ROLES = Object.keys(ADDRESSES) as Role[];

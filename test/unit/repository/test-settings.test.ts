@@ -24,13 +24,17 @@ const IN_SHARED_CODE: readonly Allowed[] = [
     reason: "a portable host mustn't ask this machine's DNS servers",
   },
   { settings: ["datapath.workers"], files: ["daemon"], reason: "the default follows from the number of CPUs, here the simulated host's" },
-  { settings: ["docker.plugin"], files: ["docker-hosts"], reason: "stands for weft-docker.socket on a host without systemd" },
+  {
+    settings: ["docker.plugin"],
+    files: ["docker-hosts", "stored-hosts"],
+    reason: "stands for weft-docker.socket on a host without systemd",
+  },
   { settings: ["acme.directory", "acme.root"], files: ["door-hosts"], reason: "the test's ACME server replaces Let's Encrypt" },
   { settings: ["underlayAddresses", "vxlanPort"], files: ["daemon"], reason: "only if a test asks for it" },
   { settings: ["datapath.trapOnSignal"], files: ["daemon"], reason: "lets a test crash the engine, and changes nothing else" },
   {
     settings: ["underlayAddresses"],
-    files: ["two-hosts", "encrypted-hosts", "nat-hosts", "routed-host"],
+    files: ["two-hosts", "encrypted-hosts", "nat-hosts", "routed-host", "stored-hosts"],
     reason: "docs/peers.md prescribes it for static peers",
   },
   { settings: ["kubernetes.config", "kubernetes.podCidrs"], files: ["kubernetes-network"], reason: "docs/kubernetes.md prescribes them" },
@@ -59,7 +63,6 @@ const WITH_UNDERLAY: Readonly<Record<string, string>> = {
   "nightly/clouds-joining": "`cluster init` advises the setting for a second interface",
   "e2e/daemon-process": "a wrong address is refused",
   "e2e/fast-path-uplinks": "a second daemon on the host competes for the uplink",
-  "e2e/old-state": "the state has a static peer",
 };
 
 /** Settings that have a flag of their own, or a field in DaemonOptions. */
