@@ -1,12 +1,14 @@
-// A host of the latest release and a host of this version in one cluster. The slow suite has older releases, upgrades and downgrades.
+// A host of the latest release and a host of this version in one cluster, until the first is upgraded too.
+// test/nightly/rolling-upgrade.test.ts has three hosts with Docker, in each order.
 // @needs release:latest
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
-import { Daemon, eventually, WEFT } from "../support/daemon.ts";
+import { Daemon, type DaemonOptions, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { clusterHosts, hostOnLink, join } from "../support/topologies/cluster-hosts.ts";
 import { echo } from "../support/topologies/routed-host.ts";
+import { HeldConnections } from "../support/traffic/held-connections.ts";
 import { answering } from "../support/traffic/members.ts";
 
 const RELEASED = earlierWeft(LATEST_RELEASE);
@@ -14,18 +16,33 @@ const PORT = 5000;
 const NAMES = ["on-a", "on-b"];
 
 describe.each([
-  ["this version", [WEFT, RELEASED]],
-  ["the release", [RELEASED, WEFT]],
-])("with %s as the manager", (_manager, programs) => {
+  ["this version", 0],
+  ["the release", 1],
+])("with %s as the manager", (_manager, first) => {
+  const programs = [RELEASED, RELEASED];
   const lab = new Lab();
   let daemons: readonly Daemon[];
   const boxes: Host[] = [];
 
+  const optionsOf = (at: number): DaemonOptions => ({
+    nodeName: "ab"[at]!,
+    get weft() {
+      return programs[at]!;
+    },
+  });
+
+  async function upgrade(at: number): Promise<void> {
+    programs[at] = WEFT;
+    await daemons[at]!.replace();
+  }
+
   beforeAll(async () => {
     const { link } = await clusterHosts(lab, 0);
     const hosts = [await hostOnLink(lab, link, 0, "a"), await hostOnLink(lab, link, 1, "b")];
-    daemons = await Promise.all(hosts.map((host, at) => Daemon.start(lab, host, { nodeName: "ab"[at]!, weft: programs[at]! })));
+    daemons = await Promise.all(hosts.map((host, at) => Daemon.start(lab, host, optionsOf(at))));
+    // A cluster that this version starts refuses the release.
     await join({ link, hosts, daemons });
+    await upgrade(first);
     await daemons[0]!.must("network", "create", "-d", "overlay", "--opt", "encrypted", "shop");
     await daemons[0]!.must("service", "create", "--network", "shop", "web");
     for (const [at, daemon] of daemons.entries()) {
@@ -49,5 +66,15 @@ describe.each([
     const service = async () => (await daemons[at]!.json("service", "inspect", "web"))[0];
     await expect.poll(async () => (await service()).Members).toMatchObject([{ State: "serving" }, { State: "serving" }]);
     expect(await answering(boxes[at]!, (await service()).Endpoint.VirtualIPs[0].Addr, PORT)).toEqual(NAMES);
+  });
+
+  it("keeps an open connection while the other host is upgraded", async () => {
+    const held = new HeldConnections(lab);
+    const [client] = await Promise.all(boxes.map((box) => held.holder(box)));
+    const [{ NetworkSettings }] = await daemons[1]!.json("sandbox", "inspect", "client-1");
+    held.hold(client!, "between-hosts", `tcp ${NetworkSettings.Networks.shop.IPAddress} 7`);
+    await held.expectAlive();
+    await upgrade(1 - first);
+    await held.expectAlive();
   });
 });
