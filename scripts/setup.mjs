@@ -74,7 +74,7 @@ export const TEST_PACKAGES = {
   fish: "fish",
   gzip: "zcat", // reads the history's file
   netbase: null, // has /etc/services and /etc/protocols
-  git: "git", // has the earlier releases
+  git: "git", // has the latest release
   chromium: "chromium", // shows the map
   "groff-base": "groff", // checks the man pages
   binutils: "readelf", // shows what the addon needs of the system

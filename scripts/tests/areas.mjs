@@ -28,7 +28,7 @@ export const AREAS = {
   routed: /^routed|^bgp$/,
   services: /^(mesh|publish|service)-(?!files)/,
   sleep: /sleep/,
-  versions: /-versions$|^way-back$/,
+  versions: /-versions$|-upgrade$/,
 };
 
 /** Returns a test file's name without folder and ending. @param {string} file */
@@ -64,10 +64,10 @@ const SOURCES = {
   routed: /route|range/,
   services: /service|publi|balance|\blb\b|src\/nat\//,
   sleep: /sleep|wake/,
-  versions: /^proto\/|src\/(records|store)\/|cluster\/(rows|features)/,
+  versions: /^proto\/|src\/(records|store)\/|previous-release|cluster\/(rows|protocol-number)/,
 };
 
-/** For code that all features share: crashes, restarts, and clusters with earlier releases. */
+/** For code that all features share: crashes, restarts, and clusters with the latest release. */
 const OF_SHARED_CODE = ["host", "versions"];
 const NOT_PRODUCT = /^(test|bench)\/|^\.|^scripts\/(tests?|oracle|slow|gate|coverage|bench|scan|lab|guest|leftovers)\b/;
 

@@ -1,4 +1,4 @@
-// What host tests download or build besides Weft: other programs, earlier releases, packages and disks. build/ caches all of it.
+// What host tests download or build besides Weft: other programs, the latest release, packages and disks. build/ caches all of it.
 //
 // A test gets such a thing by calling a function, which makes it if it is missing. It also declares the need (needs.mjs), so that the
 // thing is made before the test starts: with progress, one at a time, and outside of the test's time limits.
@@ -18,8 +18,8 @@ import { mockingTools } from "./mocking-tools.mjs";
 import { oauth2Proxy } from "./oauth2-proxy.mjs";
 import { oidcProvider } from "./oidc-provider.mjs";
 import { programClientsFolder } from "./program-clients.mjs";
-import { LATEST_RELEASE, RELEASES, UNRELEASED } from "./releases.mjs";
-import { NODE_OF_RELEASES, nodeProgram, otherRuntimes } from "./runtimes.mjs";
+import { LATEST_RELEASE } from "./releases.mjs";
+import { nodeProgram, otherRuntimes } from "./runtimes.mjs";
 import { socketIoFolder } from "./socket-io.mjs";
 import { sshServer } from "./ssh-server.mjs";
 import { windowsSsh } from "./windows.mjs";
@@ -119,14 +119,11 @@ const partner = (name, edition) => ({
 
 /** Words with a value, as in `stock:trixie`. @type {Readonly<Record<string, (value: string, env: Environment) => Prerequisite[] | undefined>>} */
 const WITH_VALUE = {
-  /** A commit of releases.mjs, or `latest`. */
+  /** `latest`, or its commit for a test that is about this release, and has to change with the next one. */
   release(value) {
-    const commit = value === "latest" ? LATEST_RELEASE : [...RELEASES, ...UNRELEASED].find((one) => one === value);
-    if (commit === undefined) return undefined;
-    return [
-      nodeVersion(NODE_OF_RELEASES),
-      { name: `Weft ${commit}`, seconds: 60, needsBuild: true, make: () => support("packages/earlier.ts", "earlierWeft", commit) },
-    ];
+    if (value !== "latest" && value !== LATEST_RELEASE) return undefined;
+    const make = () => support("packages/earlier.ts", "earlierWeft", LATEST_RELEASE);
+    return [{ name: `Weft ${LATEST_RELEASE}`, seconds: 60, needsBuild: true, make }];
   },
   /** NAME:EDITION, or NAME for the edition of WEFT_PARTNERS, if that is set. */
   partner(value, env) {

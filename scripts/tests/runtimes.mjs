@@ -20,11 +20,6 @@ async function installed(name, version, program) {
 /** @param {number | string} version a major one, or a whole one */
 export const nodeProgram = (version) => installed(NODE, String(version), "bin/node");
 
-/** Earlier versions of Weft run on this Node, because the first ones crash Node 26 when they compile the engine. */
-export const NODE_OF_RELEASES = 24;
-/** Where `nodeProgram` puts it. */
-export const NODE_OF_RELEASES_FOLDER = join(folderOf(NODE, String(NODE_OF_RELEASES)), "node_modules", NODE, "bin");
-
 /** Bun 1.3 ignores agents. */
 export const otherRuntimes = async () => ({
   "Bun 1.3": [await installed(BUN, "1.3.11", "bin/bun")],

@@ -183,7 +183,7 @@ test("the helper ends after datapath.outageS, with a release that has none, and 
   await daemon.start();
   await daemon.sigterm();
   expect(await short(own, "hidden")).toMatch(/^10\.72\./);
-  // All that such a release does that the helper can see. test/nightly/dns-downgrade.test.ts has a real one.
+  // All that such a release does that the helper can see.
   writeFileSync(join(daemon.stateDir, "lock"), "1\n");
   await eventually("the other release has ended the helper", () => helper() === undefined);
 

@@ -1,13 +1,10 @@
-// An app only sees the addresses that `weft domain addresses` prints: after an upgrade from 0.5.0, and with doors on two hosts.
-// @needs release:f0f60344
+// An app only sees the addresses that `weft domain addresses` prints: through upgrades of Caddy, and with doors on two hosts.
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { Daemon, eventually } from "../support/daemon.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, serving, startMember } from "../support/domains/door-hosts.ts";
 import { Lab } from "../support/hosts.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
-import { addressOf, hostOnLink } from "../support/topologies/cluster-hosts.ts";
+import { addressOf } from "../support/topologies/cluster-hosts.ts";
 
-const RELEASED = earlierWeft("f0f60344");
 const SHOP = "https://shop.internal";
 const CREATE = ["service", "create", "--network", "shop", "--domain", "shop.internal,port=5000", "web"];
 const SOON = { timeout: 60_000, interval: 300 };
@@ -16,16 +13,11 @@ let lab: Lab;
 let doors: DoorHosts;
 let a: Daemon;
 let b: Daemon;
-/** Of host b. Without `weft`, it runs today's version at its next start. */
-let options: { nodeName: string; weft?: string; env: Record<string, string> };
 
 beforeEach(async () => {
   lab = new Lab();
-  doors = await DoorHosts.start(lab, 1);
-  a = doors.daemons[0]!;
-  doors.installCaddy(1);
-  options = { nodeName: "b", weft: RELEASED, env: { PATH: `${doors.pathOf(1)}:${process.env.PATH}` } };
-  b = await Daemon.start(lab, await hostOnLink(lab, doors.cluster.link, 1, "b"), options);
+  doors = await DoorHosts.start(lab, 2);
+  [a, b] = doors.daemons as [Daemon, Daemon];
 });
 afterEach(() => lab.dispose());
 
@@ -41,31 +33,24 @@ async function printedBy(daemon: Daemon): Promise<string[]> {
   return (await daemon.must("domain", "addresses", "-q", "shop")).trim().split(",");
 }
 
-async function upgrade(): Promise<void> {
-  await b.sigterm();
-  doors.installCaddy(1);
-  delete options.weft;
-  await b.start();
-}
-
-it("keeps the address that 0.5.0 has, and one more, through upgrades of Caddy and restarts", async () => {
+it("keeps two addresses through upgrades of Caddy and restarts", async () => {
   await b.must("network", "create", "shop");
   await b.must(...CREATE);
   await startMember(b, "web-1", "web");
-  const today = await peerAt(1);
+  const first = await peerAt(1);
   // It keeps the first door running through both upgrades.
   const download = doors.curl(addressOf(1), `${SHOP}/bytes/${2 ** 30}?ms=500`, "-k", "--max-time", "200", "-o", "/dev/null");
-  await upgrade();
+  doors.installCaddy(1);
   await serving(b, "door", "door-b-2");
   const printed = await printedBy(b);
   const second = await peerAt(1);
-  expect(second).not.toBe(today);
-  expect(printed.toSorted()).toEqual([today, second].sort());
+  expect(second).not.toBe(first);
+  expect(printed.toSorted()).toEqual([first, second].sort());
   expect(await b.must("sandbox", "ls", "--format", "{{.Names}}")).toMatch(/^door-b$/m);
 
   doors.installCaddy(1);
   await serving(b, "door", "door-b");
-  expect(await peerAt(1)).toBe(today);
+  expect(await peerAt(1)).toBe(first);
   expect((await download).stderr).not.toContain("timed out");
   await eventually("the second door is gone", async () => !(await b.must("sandbox", "ls", "-a")).includes("door-b-2"));
 
@@ -80,22 +65,19 @@ it("keeps the address that 0.5.0 has, and one more, through upgrades of Caddy an
   expect(await printedBy(b)).toEqual(printed);
 }, 240_000);
 
-it("prints none for an overlay until all hosts are upgraded, and then those of all doors", async () => {
+it("prints those of all doors for an overlay", async () => {
   await a.must("cluster", "init", "--advertise-address", addressOf(0));
   await b.must("cluster", "join", "--token", await a.must("cluster", "token", "manager", "-q"), addressOf(0));
   await a.must("network", "create", "-d", "overlay", "shop");
   await a.must(...CREATE);
   await startMember(a, "web-1", "web");
   await serving(a, "door", "door-a", "door-b");
-  const today = [await peerAt(0), await peerAt(1)];
-  const refused = await a.cli(["domain", "addresses", "-q", "shop"]);
-  expect(refused).toMatchObject({ stdout: "", stderr: expect.stringContaining("the version of Weft on b may give them to containers") });
-  expect(refused.code).not.toBe(0);
+  const first = [await peerAt(0), await peerAt(1)];
 
-  await upgrade();
+  doors.installCaddy(1);
   await serving(a, "door", "door-a", "door-b-2");
   const printed = await printedBy(a);
-  expect(printed).toEqual(expect.arrayContaining([...today, await peerAt(1)]));
+  expect(printed).toEqual(expect.arrayContaining([...first, await peerAt(1)]));
   doors.installCaddy(0);
   await serving(a, "door", "door-a-2", "door-b-2");
   expect(printed).toContain(await peerAt(0));

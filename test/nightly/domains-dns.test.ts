@@ -1,7 +1,7 @@
 // DNS-01, with BIND as the name server and pebble as the CA, which reaches no port of the hosts. Everybody sees the same example.com. For
 // example.org and example.net, the hosts get an internal view that never has the challenges. For example.info, it has them before the CA's.
 // Host a starts alone, and b joins as a worker.
-// @needs weft-acme release:16d71a77 partner:names:debian12
+// @needs weft-acme partner:names:debian12
 
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,15 +9,14 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { acmeProgram } from "../../scripts/tests/go-programs.mjs";
 import { bracketed, isIpv6 } from "../../src/net/text.ts";
-import { Daemon, eventually } from "../support/daemon.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, domainRow, serving, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { type Background, Lab, must, type Outcome } from "../support/hosts.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
 import { unpackPartner, withPartner } from "../support/packages/partners.ts";
 import { addressOf, hostOnLink, init, onLink } from "../support/topologies/cluster-hosts.ts";
 import { wording } from "../support/wording.ts";
 
-const [acme, bind, released] = [await acmeProgram(), await withPartner("names", "debian12"), earlierWeft("16d71a77")];
+const [acme, bind] = [await acmeProgram(), await withPartner("names", "debian12")];
 const API = fileURLToPath(new URL("../support/domains/dns-api.mjs", import.meta.url));
 const [A, B, NAMES] = [0, 1, 52].map(addressOf) as [string, string, string];
 const SECRET = Buffer.from("the secret of the zones' TSIG key").toString("base64");
@@ -207,18 +206,3 @@ it("shows no credentials anywhere", async () => {
   expect(texts.join()).toContain("certificate/dns/example.com");
   expect([SECRET, TOKEN, "secret/dns/"].filter((secret) => texts.some((text) => text.includes(secret)))).toEqual([]);
 });
-
-it("lets a released host serve the wildcard, which orders nothing", async () => {
-  const host = await hostOnLink(lab, doors.cluster.link, 2, "old");
-  const args = ["--set", `acme.directory=https://${bracketed(visitorAddress())}:14000/dir`, "--set", `door.caddy=${doors.pathOf(1)}/caddy`];
-  const old = await Daemon.start(lab, host, { nodeName: "old", weft: released, args });
-  const before = doors.orders;
-  await old.must("cluster", "join", "--token", await a.must("cluster", "token", "manager", "-q"), A);
-  await serving(a, "door", "door-a-2", "door-b", "door-old");
-  expect(doors.orders).toBe(before);
-  await renews("*.shop.example.com");
-  for (const name of ["b", "a"]) await a.must("node", "update", "--door", "off", name);
-  await serving(a, "door", "door-old");
-  await doors.opened(addressOf(2), "https://any.shop.example.com/");
-  expect((await set(a, TSIG, "--provider", "rfc2136", "example.com")).stderr).toContain("on all managers: upgrade old");
-}, 120_000);

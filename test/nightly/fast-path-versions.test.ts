@@ -1,7 +1,7 @@
-// Hosts of f6c00dad, the first release with the fast path, beside hosts of this version; and one that is upgraded and downgraded while its
-// sandboxes keep their veths.
-// @needs release:f6c00dad
+// The fast path between a host of the latest release and one of this version. Both are upgraded while their sandboxes keep their veths.
+// @needs release:latest
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
@@ -10,15 +10,13 @@ import { byKernel } from "../support/traffic/arrivals.ts";
 import { servers, transfer } from "../support/traffic/traffic.ts";
 import { world } from "../support/worlds/choice.ts";
 
-const RELEASED = earlierWeft("f6c00dad");
+const RELEASED = earlierWeft(LATEST_RELEASE);
 const NETWORKS = { plain: "10.84.0", secret: "10.85.0" };
 /** The engine keeps flows between hosts that reach each other by IPv6. */
 const BY_KERNEL = world().underlay !== "ipv6";
-/** f6c00dad's may also keep those whose links differ in MTU, and then sends whole frames, which only engines can read. */
-const IS_CERTAIN = !BY_KERNEL || (world().mtusBytes ?? []).length < 2;
 
 const lab = new Lab();
-const programs = [WEFT, RELEASED];
+const programs = [RELEASED, RELEASED];
 const daemons: Daemon[] = [];
 const boxes: Host[] = [];
 
@@ -57,17 +55,16 @@ async function expectTraffic(): Promise<void> {
       await transfer(box, address, 20);
     }
   }
-  if (!IS_CERTAIN) return;
   for (const [i, daemon] of daemons.entries()) expect((await byKernel(daemon)) - before[i]! > 200).toBe(BY_KERNEL);
 }
 
-test("a released worker and a new manager exchange data", expectTraffic);
+test("two released hosts exchange data", expectTraffic);
 
 test.each([
-  ["the worker is upgraded", 1, WEFT],
-  ["the manager is downgraded", 0, RELEASED],
-])("and after %s", async (_what, i, program) => {
-  programs[i] = program;
+  ["the worker", 1],
+  ["the manager", 0],
+])("and after %s is upgraded", async (_host, i) => {
+  programs[i] = WEFT;
   await daemons[i]!.replace();
   await expectTraffic();
 });

@@ -1,8 +1,9 @@
 // `weft forward` through what happens to laptops and servers: gaps, reboots, redeploys, locked keys, and a firewall that counts logins.
-// @needs release:16d71a77 partner:docker:debian12
+// @needs release:latest partner:docker:debian12
 import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
+import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
 import { Daemon } from "../support/daemon.ts";
 import { type Background, Lab, must } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
@@ -10,7 +11,7 @@ import { withPartner } from "../support/packages/partners.ts";
 import { curl, forward, grant, runApp, runEcho, sessions, startApp } from "../support/remote/forwarding.ts";
 import { PASSWORD, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
-const RELEASED = earlierWeft("16d71a77");
+const RELEASED = earlierWeft(LATEST_RELEASE);
 const WITH_IPTABLES = await withPartner("docker", "debian12");
 const LONG_MS = 90_000;
 const SOON = { timeout: LONG_MS, interval: 250 };
@@ -248,22 +249,11 @@ test("a password prompt that the server gives up on is followed by another", asy
   expect(await db()).toBe("db");
 });
 
-test("a laptop with 0.3.0 connects again", async () => {
+test("a laptop with the latest release connects again", async () => {
   const { program } = laptop;
   laptop.program = [RELEASED];
   command = await forward(laptop, WORDS).finally(() => Object.assign(laptop, { program }));
   endSsh();
   await says(/connected to db-1 again\n/);
   expect(await db()).toBe("db");
-});
-
-test("a host that returns to 0.3.0 gets logins that it understands", async () => {
-  command = await forward(laptop, WORDS, await grant(laptop, server, "ben", "--network", "shop"));
-  const lines = readFileSync(server.authorizedKeys(), "utf8");
-  writeFileSync(server.authorizedKeys(), lines.replace(/command="\S+(?= ssh-session --as ben)/, `command="${RELEASED}`));
-  endSsh();
-  await says(/still trying: ben may only run/);
-  expect(await db()).toBe("db");
-  endSsh();
-  await says(/connected to db-1 again\n.*lost db-1: connecting again\n.*connected to db-1 again\n/);
 });

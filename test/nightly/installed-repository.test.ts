@@ -11,7 +11,7 @@ import { tamper } from "../support/packages/publishing.ts";
 import { VERSION } from "../support/packages/release.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
-import { DOWNLOAD, EARLIER, INSTALL, StockRepository } from "../support/stock/stock-repository.ts";
+import { DOWNLOAD, EARLIER, INSTALL, LATER, StockRepository } from "../support/stock/stock-repository.ts";
 import { stockSystem } from "../support/stock/stock-systems.ts";
 import { SystemdHost } from "../support/stock/systemd-host.ts";
 
@@ -93,7 +93,7 @@ it("upgrades with apt, and keeps the settings and the networks", async () => {
   await a.must("sudo weft network create lab");
   await repository.publishCurrent();
   await a.must("sudo apt update && sudo apt upgrade --yes");
-  expect([await installed(), await daemonVersion()]).toEqual([[VERSION, VERSION], VERSION]);
+  expect([await installed(), await daemonVersion()]).toEqual([[LATER, LATER], VERSION]);
   expect(await a.must("sudo cat /etc/weft/weft.json && sudo weft network ls")).toMatch(/"warn".*\blab\b/s);
 });
 

@@ -1,26 +1,22 @@
-// Three running hosts of 0.6.0 are upgraded one by one, go back by docs/upgrade.md, and are upgraded again, while visitors write rows.
+// apt upgrades three running hosts of the latest release one by one, while visitors write rows.
 // Each test continues where the last one ended.
 //
 //   router (visitors, the apt repository) ── a: the manager, with the domain
 //                                         ├─ b: a worker, with a spare of the database
 //                                         ╰─ NAT ── home: a worker, which owns the database
-// @needs release:a0cfabe8
-// @reads docs/upgrade.md
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { pull } from "../support/apps/images.ts";
 import { Lab } from "../support/hosts.ts";
-import { exampleOf } from "../support/manual/pages.ts";
 import { VERSION } from "../support/packages/release.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
 import { NewsProject, SOON } from "../support/stock/stock-news.ts";
 import { listed, warningsOf } from "../support/stock/stock-projects.ts";
-import { StockRepository } from "../support/stock/stock-repository.ts";
+import { EARLIER, expectCurrent, StockRepository } from "../support/stock/stock-repository.ts";
 import { CLUSTER, joinCluster } from "../support/stock/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 });
 
-const EARLIER = "0.6.0";
 const DOMAIN = "news.example.com";
 const ALLOWLISTS = `services:
   app: { labels: { weft.egress: "db:5432" } }
@@ -58,7 +54,7 @@ async function expectAllowlists(machine: StockMachine): Promise<void> {
   expect(await connects(machine, "guest", "db 5432")).toBe(false);
 }
 
-/** The spare has a warning under both versions. */
+/** The spare has a warning. */
 async function expectNoOtherWarning(machine: StockMachine): Promise<void> {
   await expect.poll(async () => (await warningsOf(machine)).filter((code) => code !== "second-copy"), SOON).toEqual([]);
 }
@@ -75,30 +71,20 @@ async function expectEverything(): Promise<void> {
   }
 }
 
-/** Runs an installation while visitors write, and waits until the manager lists the host with that version. */
-async function install(machine: StockMachine, command: string, version: string): Promise<void> {
-  await news.writeDuring([a, b], machine.must(command));
+/** Upgrades while visitors write, and waits until the manager lists the host with this version. */
+async function upgrade(machine: StockMachine): Promise<void> {
+  await news.writeDuring([a, b], machine.must("sudo apt update && sudo apt upgrade --yes"));
+  await expectCurrent(machine);
   const name = await machine.must("hostname");
   const hosts = async (): Promise<string[]> =>
     (await a.must("weft node ls --format '{{.Hostname}} {{.EngineVersion}} {{.Status}}'")).split("\n");
-  await expect.poll(hosts, SOON).toContain(`${name} ${version} Ready`);
-}
-
-async function upgradeAll(): Promise<void> {
-  for (const machine of [home, b, a]) {
-    await install(machine, "sudo apt update && sudo apt upgrade --yes", VERSION);
-    await expectEverything();
-  }
-  for (const machine of [a, b, home]) {
-    await expect.poll(() => machine.must("weft cluster keys ls --format '{{.ForwardSecrecy}}'"), SOON).toBe("true\ntrue");
-    await expectNoOtherWarning(machine);
-  }
+  await expect.poll(hosts, SOON).toContain(`${name} ${VERSION} Ready`);
 }
 
 beforeAll(async () => {
   const lan = await StockLan.start(lab);
   repository = await StockRepository.start(lan);
-  await repository.publishEarlier(EARLIER);
+  await repository.publishEarlier();
   [a, b, home] = await Promise.all([server("a"), server("b"), server("home", { isBehindNat: true })]);
   await lan.point(DOMAIN, a.address);
 });
@@ -118,26 +104,23 @@ it(`runs the project under ${EARLIER}`, async () => {
 
 it("keeps everything while one host after the other is upgraded", async () => {
   await repository.publishCurrent();
-  await upgradeAll();
+  for (const machine of [home, b, a]) {
+    await upgrade(machine);
+    await expectEverything();
+  }
+  for (const machine of [a, b, home]) {
+    await expect.poll(() => machine.must("weft cluster keys ls --format '{{.ForwardSecrecy}}'"), SOON).toBe("true\ntrue");
+    await expectNoOtherWarning(machine);
+  }
 });
 
-it("keeps everything when the project gets an id, as the changelog asks", async () => {
+it("keeps everything when the project gets an id", async () => {
   await news.run(home, "weft project convert --cluster --yes");
   await expectEverything();
   expect(await a.must("weft project ls --format '{{.Id}}'")).toMatch(/^\S+$/);
 });
 
-it(`keeps everything while one host after the other goes back to ${EARLIER}`, async () => {
-  const downgrade = exampleOf("upgrade.md", `To ${EARLIER}`).at(-1)!.steps.at(-1)!.command;
-  for (const machine of [home, a, b]) {
-    await install(machine, `apt-get download weft=${EARLIER} weft-caddy=${EARLIER} && sudo ${downgrade} --yes`, EARLIER);
-    await expectEverything();
-  }
-  for (const machine of [a, b, home]) await expectNoOtherWarning(machine);
-});
-
-it("keeps everything through a second upgrade, and a reboot behind the NAT", async () => {
-  await upgradeAll();
+it("keeps everything through a reboot behind the NAT", async () => {
   await home.system.reboot();
   await expectEverything();
 });

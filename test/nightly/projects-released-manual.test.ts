@@ -1,9 +1,9 @@
-// The examples for several hosts in the manual of version 0.5.0, with its files and commands, on stock systems that have today's Weft.
-// Each test continues where the last one ended. journey-tutorial.test.ts runs the tutorial, whose fifth step hasn't changed.
+// The examples for several hosts in the manual of the latest release, with its files and commands, on stock systems that have today's Weft.
+// Each test continues where the last one ended.
 
 import { execFileSync } from "node:child_process";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { requireCommit } from "../../scripts/tests/releases.mjs";
+import { LATEST_RELEASE, requireCommit } from "../../scripts/tests/releases.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
 import { warningsOn } from "../support/status.ts";
@@ -13,10 +13,10 @@ import { DOMAIN, joinCluster, shopMachine, WAITING } from "../support/stock/stoc
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 600_000 });
 
-const RELEASE = "f0f60344";
-requireCommit(RELEASE);
+requireCommit(LATEST_RELEASE);
 
-const pageOf = (name: string): string => execFileSync("git", ["show", `${RELEASE}:docs/${name}.md`], { cwd: ROOT, encoding: "utf8" });
+const pageOf = (name: string): string =>
+  execFileSync("git", ["show", `${LATEST_RELEASE}:docs/${name}.md`], { cwd: ROOT, encoding: "utf8" });
 const sectionOf = (page: string, heading: string): string => page.split(/^## /m).find((section) => section.startsWith(heading))!;
 const CLUSTERS = pageOf("clusters");
 const PROJECTS = pageOf("projects");
@@ -70,7 +70,7 @@ it("clusters.md: a Compose project on two hosts", async () => {
   const section = sectionOf(CLUSTERS, "A Compose project on two hosts");
   await saveFileOf(section);
   await asOn(section, a, "docker compose up -d");
-  await asOn(section, b, "docker compose up -d web");
+  await asOn(section, b, "docker compose up -d --no-deps web");
   await expectShop([a, b], "a");
   expect(await warningsOn(b)).toEqual([]);
 });
@@ -80,33 +80,4 @@ it("projects.md: `up -d` on each host", async () => {
   await saveFileOf(PROJECTS);
   for (const machine of [a, b]) await asOn(PROJECTS, machine, "docker compose up -d");
   await expectShop([a, b], "a");
-});
-
-it("projects.md: a split project, and a second copy in it", async () => {
-  await startAfresh();
-  await asOn(PROJECTS, b, "docker compose up -d --no-deps db");
-  await a.must("cd shop && docker compose up -d --no-deps web");
-  await expectShop([a], "b");
-  await asOn(PROJECTS, a, "docker compose up -d");
-  await expectShop([a], "b");
-  expect(await a.must("weft status --format json")).toContain('"second-copy"');
-  await a.must("docker rm -f shop-db-1");
-});
-
-it("projects.md: moving the database", async () => {
-  await b.must("cd shop && docker compose up -d");
-  await asOn(PROJECTS, b, "docker compose rm -sf db");
-  await a.must("cd shop && docker compose down && docker compose up -d");
-  await expectShop([a, b], "a");
-});
-
-it("projects.md: several copies, with the label weft.service", async () => {
-  await a.must("weft service create --network shop_default cache");
-  for (const machine of [a, b]) {
-    await machine.write("shop/compose.override.yaml", "services: { db: { labels: { weft.service: cache } } }");
-    await machine.must("cd shop && docker compose up -d");
-  }
-  await expect.poll(async () => [await databaseOf(a), await databaseOf(b)], WAITING).toEqual(["a", "b"]);
-  await expect.poll(async () => (await a.must("weft service ps cache")).match(/\bserving\b/g)?.length, WAITING).toBe(2);
-  expect(await warningsOn(b)).toEqual([]);
 });

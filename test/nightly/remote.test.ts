@@ -1,17 +1,14 @@
 // -H with hosts and laptops as people have them: other shells and ssh settings, prompts, terminals, signals, old versions, broken connections.
-// @needs release:f6c00dad
-import { appendFileSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { execute, Lab, must } from "../support/hosts.ts";
 import { installClient } from "../support/packages/client-package.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
 import { curl } from "../support/remote/forwarding.ts";
 import { type Account, PASSWORD, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 
-const RELEASED = earlierWeft("f6c00dad");
 const NETWORKS = ["network", "ls", "--format", "{{.Name}}", "--filter", "name=shop"];
 const SHOP = { code: 0, stdout: "shop\n", stderr: "" };
 
@@ -179,7 +176,7 @@ describe("says what is wrong", () => {
   test.each([[["ps"]], [["logs", "a b"]], [["doctor"]]])("with an old Weft, for %j", async (argv) => {
     const bin = join(server.home("root"), `old-${argv[0]}`);
     mkdirSync(bin);
-    symlinkSync(RELEASED, join(bin, "weft"));
+    writeFileSync(join(bin, "weft"), `#!/bin/sh\necho "weft: unknown command '$1'" >&2\nexit 2\n`, { mode: 0o755 });
     bashrc("root", `PATH=${bin}:$PATH`);
     expect(await laptop.weft(["-H", "db-1", ...argv])).toEqual({
       code: 1,

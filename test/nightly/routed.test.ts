@@ -1,15 +1,11 @@
-// Routed networks over many restarts, without a manager, and beside hosts whose version knows no direct routes.
-// @needs release:d2c93bd7
+// Routed networks over many restarts, without a manager, and through the hosts' routers.
 import { afterAll, expect, it } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
 import { clusterHosts, join, joined } from "../support/topologies/cluster-hosts.ts";
 import { RoutedBoxes, SUBNETS, watchRoutes } from "../support/topologies/routed-boxes.ts";
 
 const RESTARTS = Number(process.env.WEFT_RESTARTS ?? 10);
-
-const earlier = earlierWeft("d2c93bd7");
 
 const labs: Lab[] = [];
 afterAll(() => Promise.all(labs.map((lab) => lab.dispose())));
@@ -52,28 +48,6 @@ it("start a hundred sandboxes while no manager answers", async () => {
   await manager!.start();
   const [last] = [...addresses].slice(-1);
   await eventually("the other host reaches them", () => pods.boxes[0]!.reaches(last!, [], 1));
-});
-
-it("use VXLAN to hosts of a version that refuses plain packets", async () => {
-  const lab = newLab();
-  const cluster = await clusterHosts(lab, 2);
-  const host = await lab.host("c");
-  await lab.wire([host, "up0", "10.79.0.3/24", "fd79::3/64"], [cluster.link, "port2"]);
-  await cluster.link.ip("link set port2 master br0");
-  const daemons = [...cluster.daemons, await Daemon.start(lab, host, { nodeName: "c", weft: earlier })];
-  await join({ ...cluster, daemons });
-  const pods = await RoutedBoxes.create(daemons);
-  const PAIRS = [0, 1, 2].flatMap((from) => [0, 1, 2].flatMap((to) => (from === to ? [] : [[from, to] as const])));
-  const reachAll = async (): Promise<void> => {
-    for (const [from, to] of PAIRS) await pods.reaches(from, to);
-  };
-  await reachAll();
-  await eventually("the new ones go directly", async () => (await pods.routes(0, 1)) === "up0 up0");
-  expect([await pods.routes(0, 2), await pods.routes(1, 2)]).toEqual(["rt rt", "rt rt"]);
-  await reachAll();
-  // What it doesn't know is refused, and named.
-  const refused = await daemons[0]!.cli(["network", "create", "-d", "routed", "--encapsulate", "never", "plain"]);
-  expect(refused.stderr).toMatch(/network plain needs direct, which the version of Weft on c doesn't support/);
 });
 
 it("go by the hosts' routers with --encapsulate never", async () => {

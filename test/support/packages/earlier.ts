@@ -1,19 +1,9 @@
-// Earlier versions of Weft, built from this repository's history.
+// The latest release of Weft, and other commits for benchmarks, built from this repository's history.
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
-import { NODE_OF_RELEASES_FOLDER } from "../../../scripts/tests/runtimes.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
-
-/**
- * With Debian 12's nft, Linux 7.3 refuses the rules of these versions (see `TRACKED` in src/nat/rules.ts). The change has no effect on what
- * hosts say to each other.
- */
-const FOR_NEW_KERNELS = "s/meta l4proto \\./ct protocol ./";
-
-/** For bin/weft. A machine without that folder uses its own Node. */
-const WITH_THEIR_NODE = `1a PATH='${NODE_OF_RELEASES_FOLDER}':$PATH`;
 
 /** Only the engine's own tests use these builds of it. */
 const WITHOUT_TEST_ENGINES = '/{ name: "testing\\./d';
@@ -48,12 +38,8 @@ function checkOut(commit: Commit, folder: string, isOptimised = false): void {
     // Cargo reuses the other crates that are compiled there. The sources get a later time, or it would reuse today's addon as well.
     if (existsSync(join(ROOT, "native/target"))) run("cp", "--archive", "native/target", join(unfinished, "native"));
     run("sh", "-c", 'git archive "$0" | tar --extract --touch --directory "$1"', commit, unfinished);
-    run("sed", "-i", FOR_NEW_KERNELS, join(unfinished, "src/nat/rules.ts"));
     run("sed", "-i", WITHOUT_TEST_ENGINES, join(unfinished, "scripts/build-wasm.mjs"));
-    if (!isOptimised) {
-      run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
-      run("sed", "-i", WITH_THEIR_NODE, join(unfinished, "bin/weft"));
-    }
+    if (!isOptimised) run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
     // Bundles can't find their addons if the packages are behind a symbolic link.
     run("cp", "--archive", "--link", "node_modules", unfinished);
     adoptPackages(unfinished);

@@ -13,7 +13,7 @@ import { FOR_NODE } from "./stock-systems.ts";
 export interface Installation {
   readonly machine?: Parameters<typeof StockMachine.boot>[2];
   install(machine: StockMachine): Promise<unknown>;
-  /** Installs the same build again. installed-upgrade.test.ts starts from earlier releases. */
+  /** Installs the same build again. installed-upgrade.test.ts starts from the latest release. */
   upgrade(machine: StockMachine): Promise<unknown>;
   remove(machine: StockMachine): Promise<unknown>;
 }

@@ -1,11 +1,12 @@
 // Debian's package on systems as their installers leave them: apt finds all that it needs, systemd starts the daemon, and the first
 // network of docs/sandboxes.md works there. With weft-caddy, so does a domain. It upgrades the last release without breaking a connection.
-// @needs debian-package caddy-package release:f6c00dad partner:door partner:door:debian12
+// @needs debian-package caddy-package release:latest partner:door partner:door:debian12
 // @reads docs/sandboxes.md
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { CADDY_VERSION } from "../../../scripts/release/caddy.mjs";
+import { LATEST_RELEASE, LATEST_VERSION } from "../../../scripts/tests/releases.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { blocksOf, expectShown, run } from "../manual/pages.ts";
 import { caddyPackage } from "../packages/caddy-package.ts";
@@ -44,7 +45,7 @@ export function packageSteps(system: () => Promise<string>): void {
   let host: SystemdHost;
   beforeAll(async () => {
     deb = await debianPackage();
-    released = earlierPackage(earlierWeft("f6c00dad"));
+    released = earlierPackage(earlierWeft(LATEST_RELEASE));
     host = await SystemdHost.boot(undefined, await system());
   });
   afterAll(() => host?.end());
@@ -157,18 +158,19 @@ export function packageSteps(system: () => Promise<string>): void {
     expect(await host.must("find", "/etc", "/usr", "/var", "/run", "-name", "*weft*", "-not", "-path", "/var/log/*")).toBe("");
   });
 
-  it("upgrades a running f6c00dad, whose open connections continue", async () => {
+  it("upgrades the running latest release, whose open connections continue", async () => {
     const [install, waiting] = [["apt-get", "install", "--yes", "--no-install-recommends"], { timeout: 60_000 }];
     const output = (): Promise<string> => host.must("weft", "logs", "client");
     await host.must(...install, host.give(released));
-    expect(await host.must("weft", "info")).toMatch(/^version +0\.2\.0/m);
+    expect(await host.must("weft", "info")).toMatch(new RegExp(`^version +${LATEST_VERSION}`, "m"));
     await host.must("weft", "network", "create", "lab");
     await host.must("weft", "run", "-d", "--name", "server", "--network", "lab", "--", "python3", "-c", ECHO);
     await expect.poll(() => host.must("weft", "sandbox", "exec", "server", "ss", "-Hltn", "sport = :7000"), waiting).not.toBe("");
     await host.must("weft", "run", "-d", "--name", "client", "--network", "lab", "--", "python3", "-c", EXCHANGE);
     await expect.poll(output, waiting).toBe("open");
 
-    await host.must(...install, host.give(deb));
+    // Until the next release, both packages have the same version.
+    await host.must(...install, "--reinstall", host.give(deb));
     expect(await host.must("weft", "info")).toMatch(new RegExp(`^version +${VERSION}`, "m"));
     await host.must("touch", "/root/upgraded");
     await expect.poll(output, waiting).toBe("open\nintact");

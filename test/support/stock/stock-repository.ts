@@ -1,10 +1,11 @@
 // What a tag publishes, served with HTTPS by the router of a StockLan. scripts/publish-files.mjs makes it from a release or this checkout.
-// @needs debian-package caddy-package release:16d71a77
+// @needs debian-package caddy-package release:latest
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { debianArchitecture } from "../../../scripts/package.mjs";
+import { expect } from "vitest";
+import { LATEST_RELEASE, LATEST_VERSION } from "../../../scripts/tests/releases.mjs";
 import { caddyPackage } from "../packages/caddy-package.ts";
 import { debianPackage } from "../packages/debian-package.ts";
 import { earlierPackage, earlierWeft } from "../packages/earlier.ts";
@@ -19,16 +20,19 @@ const SITE = `https://${ROUTER}/weft`;
 export const DOWNLOAD = `curl -fsSL ${SITE}/install.sh`;
 /** The command of the installation page. */
 export const INSTALL = `${DOWNLOAD} | sudo sh`;
-export const EARLIER = "0.3.0";
-const COMMITS = { [EARLIER]: "16d71a77", "0.4.0": "6a45e6b1", "0.5.0": "f0f60344", "0.6.0": "a0cfabe8" } as const;
-export type Earlier = keyof typeof COMMITS;
+export const EARLIER: string = LATEST_VERSION;
+/** The version of this checkout's packages in the repository. apt only upgrades to a higher one, and package.json's rises with a release. */
+export const LATER = VERSION === EARLIER ? VERSION.replace(/\d+$/, (patch) => String(Number(patch) + 1)) : VERSION;
 
-/** Building a release's own package would take minutes, so this relabels the current one. 0.3.0 had no weft-acme. */
-const EARLIER_CADDY = `dpkg-deb --raw-extract "$0" "$1.root"
-[ $2 != 0.3.0 ] || rm "$1.root/usr/lib/weft/bin/weft-acme" "$1.root/DEBIAN/prerm"
+const RELABEL = `dpkg-deb --raw-extract "$0" "$1.root"
 sed -i "s/^Version: .*/Version: $2/" "$1.root/DEBIAN/control"
 dpkg-deb -Znone --build "$1.root" "$1"
 rm -r "$1.root"`;
+
+/** Fails unless apt has installed this checkout's package. */
+export async function expectCurrent(machine: StockMachine): Promise<void> {
+  expect(await machine.must("dpkg-query --show weft | cut -f 2")).toBe(LATER);
+}
 
 export class StockRepository {
   readonly #lan: StockLan;
@@ -71,21 +75,30 @@ export class StockRepository {
     return machine;
   }
 
-  async publishEarlier(version: Earlier = EARLIER): Promise<void> {
-    const caddy = join(this.#lan.folder, `weft-caddy_${version}_${debianArchitecture()}.deb`);
-    execFileSync("sh", ["-ec", EARLIER_CADDY, await caddyPackage(), caddy, version]);
-    await this.#publish(version, [earlierPackage(earlierWeft(COMMITS[version])), caddy]);
+  /** Building the release's own weft-caddy would take minutes, so the current one stands in. */
+  async publishEarlier(): Promise<void> {
+    await this.#publish(EARLIER, [earlierPackage(earlierWeft(LATEST_RELEASE)), await caddyPackage()]);
   }
 
   async publishCurrent(): Promise<void> {
-    await this.#publish(VERSION, [await debianPackage(), await caddyPackage()]);
+    await this.#publish(LATER, [await debianPackage(), await caddyPackage()]);
+  }
+
+  /** Returns the package, or a copy of it if it has another version. */
+  #withVersion(version: string, path: string): string {
+    const name = basename(path).replace(/_.*_/, `_${version}_`);
+    if (name === basename(path)) return path;
+    const copy = join(this.#lan.folder, name);
+    execFileSync("sh", ["-ec", RELABEL, path, copy, version]);
+    return copy;
   }
 
   async #publish(version: string, packages: readonly string[]): Promise<void> {
     const { folder, router, acmeCertificate } = this.#lan;
     const out = join(folder, "publish");
     const settings = [`WEFT_SIGNING_KEY=${this.#key}`, `NODE_EXTRA_CA_CERTS=${acmeCertificate}`];
-    const options = ["--url", SITE, "--release", releaseWith(folder, version, packages), "--out", out];
+    const labelled = packages.map((path) => this.#withVersion(version, path));
+    const options = ["--url", SITE, "--release", releaseWith(folder, version, labelled), "--out", out];
     await router.must(["env", ...settings, process.execPath, PUBLISH_FILES, ...options], { timeoutMs: 180_000 });
     rmSync(this.folder, { recursive: true, force: true });
     renameSync(join(out, "pages"), this.folder);

@@ -16,7 +16,7 @@ export const UNTRIED: readonly string[] = ["relay-change", "relay-clouds", "rela
 
 /** Files about the fast path, or about the setting that turns it off. Their hosts always have BPF. */
 export const NEED_BPF =
-  /^(fast-path.*|borrowed-flow|docker-upgrade|first-interface|forbidden(-hosts)?|host-events(-manager)?|link-ports|net-admin|old(est)?-kernel|second-port|state-moved|stock-kernels|veths)$/;
+  /^(fast-path.*|borrowed-flow|first-interface|forbidden(-hosts)?|host-events(-manager)?|link-ports|net-admin|old(est)?-kernel|second-port|state-moved|stock-kernels|veths)$/;
 
 export const EXCEPTIONS: readonly Exception[] = [
   {

@@ -131,7 +131,7 @@ describe("--changed", () => {
   });
 
   it.each([
-    ["src/faults/faults.ts", ["fault-examples", "faults-cluster", "faults-versions", "faults"]],
+    ["src/faults/faults.ts", ["fault-examples", "faults-cluster", "faults-nat", "faults"]],
     [GRAFANA, ["grafana"]],
     ["test/support/sleep/first-clients.py", ["sleep-protocols"]],
     ["docs/metrics.md", ["first-examples", "grafana", "pages", "site-command", "site-pages", "site"]],

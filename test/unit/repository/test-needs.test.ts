@@ -59,15 +59,15 @@ it("compiles no Go for the gate, and only the latest release", () => {
   expect(made("test/nightly/journey-tutorial.test.ts")).toContain("the package weft-caddy (Go)");
 });
 
-it("lists every release of the changelog, except for the one that is being made", () => {
-  const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
-  const [, ...earlier] = Array.from(read("CHANGELOG.md").matchAll(/^## \[(.*?)\].*\n\n(?!## )/gm), ([, version]) => version);
+it("has the stored data of every release of the changelog, except for the one that is being made", () => {
+  const changelog = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
+  const [, ...earlier] = Array.from(changelog.matchAll(/^## \[(.*?)\].*\n\n(?!## )/gm), ([, version]) => version);
   expect(earlier).toContain("0.4.0");
-  expect(earlier.filter((version) => !read("scripts/tests/releases.mjs").includes(`// ${version}`))).toEqual([]);
+  expect(earlier.filter((version) => !existsSync(join(ROOT, `test/fixtures/releases/${version}.tar.zst`)))).toEqual([]);
 });
 
-it("finds earlier versions and other programs behind the support files", () => {
-  expect(made("test/nightly/faults-versions.test.ts")).toContain("Weft 9ff34374");
+it("finds the latest release and other programs behind the support files", () => {
+  expect(made("test/nightly/rolling-upgrade.test.ts")).toContain(`Weft ${LATEST_RELEASE}`);
   expect(made("test/nightly/kubernetes-api.test.ts")).toContain("Kubernetes (Go)");
   expect(made("test/nightly/kubernetes-node.test.ts")).not.toContain("Kubernetes (Go)");
   expect(made("test/nightly/docker-plugin.test.ts")).not.toContain("docker (newest)");

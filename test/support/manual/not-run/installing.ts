@@ -66,10 +66,6 @@ export const INSTALLING: Omissions = {
           "apt install --allow-downgrades ./weft*_0.6.0_amd64.deb",
         ],
       },
-      {
-        reason: "test/nightly/installed-upgrade-and-back.test.ts runs it on two hosts",
-        commands: ["apt install --allow-downgrades ./weft*_0.5.0_amd64.deb"],
-      },
     ],
   },
 };

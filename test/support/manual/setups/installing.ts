@@ -1,6 +1,7 @@
 // What tests prepare for the pages on installing and upgrading.
-// @needs release:f6c00dad
+// @needs release:latest
 import { expect } from "vitest";
+import { LATEST_RELEASE } from "../../../../scripts/tests/releases.mjs";
 import { earlierPackage, earlierWeft } from "../../packages/earlier.ts";
 import { VERSION } from "../../packages/release.ts";
 import { CLUSTER } from "./preparations.ts";
@@ -20,7 +21,7 @@ export const INSTALLING: Setups = {
       withoutWeft: true,
       before: {
         async "You can upgrade from any release"([a]) {
-          await a.must(`sudo apt install ${a.system.give(earlierPackage(earlierWeft("f6c00dad")))}`);
+          await a.must(`sudo apt install ${a.system.give(earlierPackage(earlierWeft(LATEST_RELEASE)))}`);
           await a.copyPackages("/share");
         },
       },

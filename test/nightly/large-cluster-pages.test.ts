@@ -1,6 +1,5 @@
-// A host of a released version joins a cluster whose list of hosts comes in several pages. All but two of these hosts are only rows, which
-// the test writes into the manager's store.
-// @needs release:9ff34374 release:3af883dc
+// A host joins a cluster whose list of hosts comes in several pages. Most of these hosts are only rows, which the test writes into the
+// manager's store.
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ROWS } from "../../src/cluster/member/options.ts";
@@ -8,12 +7,10 @@ import { CLUSTER_KEY, NODE_PREFIX, nodeKey, readCluster, readNode } from "../../
 import { openLmdbStore, STORE_FILE } from "../../src/store/lmdb.ts";
 import { partOf } from "../../src/store/part.ts";
 import type { Json } from "../../src/store/store.ts";
-import { Daemon, eventually } from "../support/daemon.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
-import { addressOf, clusterHosts, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
+import { addressOf, clusterHosts, init } from "../support/topologies/cluster-hosts.ts";
 
-const RELEASED = (["9ff34374", "3af883dc"] as const).map((commit) => [commit, earlierWeft(commit)] as const);
 /** They fill two pages and a part of a third. */
 const ABSENT = 450;
 
@@ -39,25 +36,23 @@ async function addAbsentHosts({ stateDir }: Daemon): Promise<void> {
   await store.close();
 }
 
-it.each(RELEASED)("a host of %s gets all hosts, and then one that joins later", async (_commit, weft) => {
-  const { link, daemons } = await clusterHosts(lab, 2);
-  const [manager, late] = [daemons[0]!, daemons[1]!];
-  const old = await Daemon.start(lab, await hostOnLink(lab, link, 2, "old"), { nodeName: "old", weft });
+it("a host gets all hosts, and then one that joins later", async () => {
+  const [manager, early, late] = (await clusterHosts(lab, 3)).daemons as [Daemon, Daemon, Daemon];
   await init(manager);
   await manager.must("network", "create", "-d", "overlay", "shop");
   await manager.sigterm();
   await addAbsentHosts(manager);
   await manager.start();
   const token = await manager.must("cluster", "token", "worker", "-q");
-  await old.must("cluster", "join", "--token", token, addressOf(0));
-  expect(await old.json("node", "ls")).toHaveLength(ABSENT + 2);
+  await early.must("cluster", "join", "--token", token, addressOf(0));
+  expect(await early.json("node", "ls")).toHaveLength(ABSENT + 2);
 
   await late.must("cluster", "join", "--token", token, addressOf(0));
   await late.must("sandbox", "create", "--network", "shop", "web");
-  await old.must("sandbox", "create", "--network", "shop", "client");
+  await early.must("sandbox", "create", "--network", "shop", "client");
   await eventually(
     "the sandbox of the late host answers",
-    async () => (await old.cli(["exec", "client", "ping", "-c1", "web"])).code === 0,
+    async () => (await early.cli(["exec", "client", "ping", "-c1", "web"])).code === 0,
   );
-  expect(await old.json("node", "ls")).toHaveLength(ABSENT + 3);
+  expect(await early.json("node", "ls")).toHaveLength(ABSENT + 3);
 });

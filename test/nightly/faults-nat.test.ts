@@ -1,17 +1,14 @@
-// Faults between hosts of a cluster that also has a host of an earlier version, and one behind a NAT.
-import { afterAll, expect, it, vi } from "vitest";
+// Faults between hosts of a cluster that has a host behind a NAT.
+import { afterAll, expect, it } from "vitest";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
-import { mixedCluster } from "../support/packages/mixed-cluster.ts";
-
-// The first run builds the earlier version.
-vi.setConfig({ testTimeout: 1_800_000 });
+import { natCluster } from "../support/topologies/nat-cluster.ts";
 
 const lab = new Lab();
 afterAll(() => lab.dispose());
 
-it("are refused there with the reason, and hit the first one once it is upgraded", async () => {
-  const { a, b, c, upgrade } = await mixedCluster(lab, ["--set", "faults.allowed=true"]);
+it("are refused there with the reason, and hit the other hosts", async () => {
+  const { a, b, c } = await natCluster(lab, ["--set", "faults.allowed=true"]);
   for (const [daemon, name] of [
     [a, "web"],
     [b, "db"],
@@ -23,14 +20,10 @@ it("are refused there with the reason, and hit the first one once it is upgraded
   const web = await a.enter("web");
   await eventually("web reaches db", () => web.reaches(address, ["-w", "1"], 1));
 
-  expect(await partition("db")).toContain(
-    "host b refuses it or can't be reached: its version of Weft doesn't support faults between hosts",
-  );
   expect(await partition("far")).toContain(
     "host c refuses it or can't be reached: this host can't connect to it, for example because of a NAT",
   );
   expect(await web.reaches(address, [], 1)).toBe(true);
-  await upgrade();
   await eventually("the fault begins", async () => (await partition("db")) === "weft: no traffic passes between web and db (host b)\n");
   expect(await web.reaches(address, ["-w", "1"], 1)).toBe(false);
   await a.must("fault", "rm", "--all");
