@@ -27,6 +27,10 @@ const MEASURED = ["RunningFor", "StateSince", "RoundTrip", "RoundTripUs", "Way"]
 const UPGRADED = ["EngineVersion", "ForwardSecrecy"];
 /** After a restore, these change while the new manager finds out that the backup's hosts are gone. */
 const LIVENESS = ["Members", "Status", "ManagerStatus", "Open"];
+/** Under that version, hosts had no address of their own on an overlay. They take one now. */
+const NEW_IN_CLUSTER: Readonly<Record<string, readonly string[]>> = {
+  "0.1.0-clusters": ["Gateway", "IPv6Gateway", "IPsInUse", "DynamicIPsAvailable"],
+};
 
 /** Returns an output without these fields, and without what else isn't stored data. */
 function storedPart(output: unknown, without: readonly string[]): object {
@@ -81,8 +85,8 @@ describe.each(fixtureNames())("the data of %s", (name) => {
   if (outputs.manager === undefined) return;
 
   it("opens on a manager and its worker, which go on as a cluster", async () => {
-    await expectShown(hosts.manager, outputs.manager!);
-    await expectShown(hosts.worker, outputs.worker!);
+    await expectShown(hosts.manager, outputs.manager!, NEW_IN_CLUSTER[name]);
+    await expectShown(hosts.worker, outputs.worker!, NEW_IN_CLUSTER[name]);
     await ask(hosts.worker, "sandbox create --network prod new");
     await expectReaches(hosts.worker, "new", "10.70.0.10");
   });
