@@ -52,8 +52,9 @@ it.each(RUNS)("upgrades %s with %s", { timeout: 900_000 }, async (order, _store,
   const lab = new Lab();
   onTestFinished(() => lab.dispose());
   const shop = await UpgradedShop.start(lab, flags);
-  onTestFailed(() => console.error(logs));
+  // The logs end with the lab.
   let logs = "";
+  onTestFailed(() => console.error(logs));
   lab.defer(() => {
     logs = NAMES.map((name) => `daemons of ${name}:\n${shop.hosts[name].log.split("\n").slice(-60).join("\n")}`).join("\n");
   });

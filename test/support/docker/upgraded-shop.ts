@@ -95,7 +95,8 @@ export class UpgradedShop {
     await Promise.all(world.hosts.map(startHost));
     await shop.#join(flags);
     for (const name of ["c", "a", "b"] as const) await deploy(shop.hosts[name]);
-    await shop.#startWriters();
+    await shop.#awaitSite();
+    shop.#startWriters();
     return shop;
   }
 
@@ -121,9 +122,26 @@ export class UpgradedShop {
     await c.weft("cluster", "join", "--token", await a.weft("cluster", "token", "worker", "--deploy", "-q"), MANAGERS.a);
   }
 
-  async #startWriters(): Promise<void> {
+  /** No request may fail afterwards. Doors take turns, so six visits in a row reach each `web`. */
+  async #awaitSite(): Promise<void> {
     for (const [name, address] of Object.entries(MANAGERS)) {
-      await eventually(`the door of ${name} opens`, () => this.visit(address, "shop.internal", `first-${name}`), 90_000);
+      let inRow = 0;
+      const isOpen = async (): Promise<boolean> => {
+        inRow = (await this.visit(address, "shop.internal", "first")) ? inRow + 1 : 0;
+        return inRow === 6;
+      };
+      await eventually(`${name} has all members`, async () => (await this.#membersOn(name as Name)) === NAMES.length, 90_000);
+      await eventually(`the door of ${name} opens`, isOpen, 90_000);
+    }
+  }
+
+  async #membersOn(name: Name): Promise<number> {
+    const { stdout } = await this.hosts[name].cli(["service", "ps", "shop/web"]);
+    return stdout.match(/\bserving\b/g)?.length ?? 0;
+  }
+
+  #startWriters(): void {
+    for (const [name, address] of Object.entries(MANAGERS)) {
       this.#writers.set(`visitors of ${name}`, this.#lab.background(this.#router, ["sh", "-c", VISITOR, "sh", address]));
     }
     for (const name of NAMES) {
