@@ -4,16 +4,10 @@ import { join } from "node:path";
 import { composePackages } from "../../../scripts/oracle/packages.mjs";
 import { ADDRESSES, KEY_FILES, SECRET_NETWORK, type StoredHost, type StoredHosts } from "./stored-hosts.ts";
 
-const VERSION = process.env.AS_VERSION ?? "9";
-const since = (version: string): boolean => VERSION >= version;
-
-const refused = (error: Error): string => { console.log(`REFUSED ${error.message.slice(0, 700)}`); return ""; };
-
 const IMAGE = "weft-oracle:busybox";
 /** Of the password "secret". Compose reads `$$` as `$`. */
 const HASH = "$2b$10$QkVzlzkk8ZY5hGr2oTFF3OLn0jqiItRBIZ77qy4/Fw/XXAFYTfCIi".replaceAll("$", "$$$$");
-const HOST_NETWORK = { driver: "weft" };
-const CLUSTER_NETWORK = since("0.4.0") ? { driver: "weft", ipam: { driver: "weft" } } : HOST_NETWORK;
+const CLUSTER_NETWORK = { driver: "weft", ipam: { driver: "weft" } };
 
 const server = (labels: object = {}, more: object = {}) => ({
   image: IMAGE,
@@ -29,18 +23,16 @@ const site = (domain: string) => ({ "weft.domain": domain });
 async function compose(host: StoredHost, project: string, command: string, services: object, networks: object): Promise<void> {
   const path = `/opt/${project}/docker-compose.yml`;
   await host.write(path, JSON.stringify({ services, networks, volumes: { data: {} } }));
-  await host.shell(`"$1" -f "$2" ${command}`, await composePackages(), path).catch(refused);
+  await host.shell(`"$1" -f "$2" ${command}`, await composePackages(), path);
 }
 
 async function each(host: StoredHost, lines: string): Promise<void> {
-  for (const line of lines.trim().split("\n")) {
-    await host.do(line).catch(refused);
-  }
+  for (const line of lines.trim().split("\n")) await host.do(line);
 }
 
 /** Repeats a command until it succeeds, as it does when another host's change or Docker's has arrived. */
 const soon = (host: StoredHost, line: string): Promise<string> =>
-  host.shell(`for _ in $(seq 40); do "$1" ${line} && exit; sleep 0.5; done; exit 1`, host.program).catch(refused);
+  host.shell(`for _ in $(seq 40); do "$1" ${line} && exit; sleep 0.5; done; exit 1`, host.program);
 
 async function addNetworks(host: StoredHost): Promise<void> {
   await each(
@@ -76,7 +68,6 @@ async function addPeers(host: StoredHost, folder: string): Promise<void> {
   await each(host, "peer add --port 8472 --network wide 10.78.0.3\npeer add --sa-file /srv/sa.json 10.78.0.5");
   for (const [file, address] of Object.entries(KEY_FILES)) {
     const isHandshake = file === "handshake.key";
-    if (isHandshake && !since("0.7.0")) continue;
     await host.shell(`umask 077; "$1" cluster keys new ${isHandshake ? "--handshake" : ""} > "$2"`, host.program, join(folder, file));
     await host.weft("peer", "add", "--key-file", join(folder, file), address);
   }
@@ -85,21 +76,19 @@ async function addPeers(host: StoredHost, folder: string): Promise<void> {
 async function addContainers(host: StoredHost): Promise<void> {
   await host.shell(`docker network create -d weft --ipam-driver weft --ipam-opt weft.network=lab -o weft.network=lab --subnet 10.90.0.0/24 lab
     for name in running stopped; do docker run -d --name $name --network lab --stop-signal KILL ${IMAGE} /bin/busybox sleep 9999; done
-    docker stop stopped`).catch(refused);
-  const restrictions = since("0.4.0") ? ` blog.internal/admin,from=192.0.2.0/24,password=ann:${HASH}` : "";
-  const lists = (labels: object) => (since("0.4.0") ? labels : {});
+    docker stop stopped`);
+  const domains = `blog.internal blog.internal/admin,from=192.0.2.0/24,password=ann:${HASH}`;
   const blog = {
-    web: server({ ...site(`blog.internal${restrictions}`), ...lists({ "weft.egress": "db:80" }) }, { networks: ["default", "back"] }),
-    db: { ...withData(lists({ "weft.ingress": "web:80" })), networks: ["back"], container_name: "blog-db" },
+    web: server({ ...site(domains), "weft.egress": "db:80" }, { networks: ["default", "back"] }),
+    db: { ...withData({ "weft.ingress": "web:80" }), networks: ["back"], container_name: "blog-db" },
     tool: server({}, { ports: ["8081:80"], container_name: "blog-tool" }),
   };
   const bridge = { driver: "weft", driver_opts: { "weft.driver": "bridge" } };
   await compose(host, "blog", "up -d", blog, { default: bridge, back: { ...bridge, internal: true } });
-  // For the history: a connection that works, one that is refused, and one to a closed port.
+  // For the history. Without observation, it only has what an allowlist refuses.
   await host.shell(`call() { docker exec "$1" /bin/busybox timeout 2 /bin/busybox wget -qO- "$2" || true; }
-    call blog_web_1 db/hostname; call blog_web_1 192.0.2.2:81; call blog-tool web/hostname; call blog-tool 192.0.2.2:82`);
+    call blog_web_1 db/hostname; call blog_web_1 192.0.2.2:81`);
 
-  if (!since("0.3.0")) return;
   const wiki = [{ web: server(site("wiki.internal")) }, { default: bridge }] as const;
   await compose(host, "wiki", "up -d", ...wiki);
   await soon(host, "service update --password-add ann=@/srv/password wiki-web");
@@ -109,7 +98,7 @@ async function addContainers(host: StoredHost): Promise<void> {
 /** Projects for each way in which two hosts can have the same data (docs/projects-without-id.md), and one with an id. */
 const PROJECTS = {
   /** A common domain makes the worker's db a spare. */
-  shop: { web: server(site(since("0.4.0") ? "shop.internal,from=192.0.2.0/24" : "shop.internal")), db: withData() },
+  shop: { web: server(site("shop.internal,from=192.0.2.0/24")), db: withData() },
   /** Without a domain, each host keeps its own. */
   notes: { db: withData() },
   /** Both copies answer. */
@@ -120,14 +109,14 @@ const PROJECTS = {
 };
 
 function up(host: StoredHost, name: keyof typeof PROJECTS, command = "up -d"): Promise<void> {
-  const labels = name === "store" && since("0.7.0") ? { "weft-project-id": "production" } : {};
+  const labels = name === "store" ? { "weft-project-id": "production" } : {};
   return compose(host, name, command, PROJECTS[name], { default: { ...CLUSTER_NETWORK, labels } });
 }
 
 async function addCluster({ manager, worker }: StoredHosts): Promise<void> {
-  if (since("0.4.0")) await up(worker, "crm");
+  await up(worker, "crm");
   await manager.do(`cluster init --advertise-address ${ADDRESSES.manager}`);
-  const token = await manager.do(`cluster token worker -q ${since("0.4.0") ? "--deploy" : ""}`);
+  const token = await manager.do("cluster token worker -q --deploy");
   await worker.do(`cluster join --token ${token} ${ADDRESSES.manager}`);
   await each(
     manager,
@@ -154,11 +143,11 @@ async function addCluster({ manager, worker }: StoredHosts): Promise<void> {
   );
   for (const host of [manager, worker]) {
     await host.shell(`docker network create -d weft --ipam-driver weft --ipam-opt weft.network=prod -o weft.network=prod --subnet 10.70.0.0/24 prod
-      docker run -d --name api-${host.machine.short} -l weft.service=api --network prod ${IMAGE} /bin/busybox httpd -f -h /etc`).catch(refused);
+      docker run -d --name api-${host.machine.short} -l weft.service=api --network prod ${IMAGE} /bin/busybox httpd -f -h /etc`);
   }
-  const names = since("0.4.0") ? (Object.keys(PROJECTS) as (keyof typeof PROJECTS)[]) : (["shop"] as const);
-  for (const host of since("0.4.0") ? [manager, worker] : [manager]) for (const name of names) await up(host, name);
-  if (since("0.4.0")) await up(worker, "store", "down");
+  const names = Object.keys(PROJECTS) as (keyof typeof PROJECTS)[];
+  for (const host of [manager, worker]) for (const name of names) await up(host, name);
+  await up(worker, "store", "down");
 }
 
 /** The daemons and Docker are running. `folder` gets the key files. */
