@@ -57,13 +57,12 @@ export const INSTALLING: Omissions = {
         commands: ["apt install ./weft*_0.7.0_amd64.deb"],
       },
       {
-        reason: "test/nightly/encrypted-versions.test.ts runs these steps, and starts the program of 0.6.0 in place of apt",
+        reason: "test/nightly/installed-upgrade-latest.test.ts runs these steps",
         commands: [
-          "(umask 077; weft cluster keys new > pair.key)",
-          "weft peer rm 192.0.2.2",
-          "weft peer add --key-file pair.key 192.0.2.2",
-          "weft node ls",
-          "apt install --allow-downgrades ./weft*_0.6.0_amd64.deb",
+          "systemctl stop weft.service weft.socket weft-docker.socket",
+          "weft daemon --rollback",
+          "apt install --allow-downgrades ./previous/weft*.deb",
+          "systemctl start weft",
         ],
       },
     ],

@@ -9,7 +9,6 @@ export const REFERENCE: Omissions = {
   "docs/host.md": { hasNoExample: true, hasNoCommands: true },
   "docs/fast-path.md": { hasNoExample: true, hasNoCommands: true },
   "docs/security-model.md": { hasNoExample: true, hasNoCommands: true },
-  "docs/security-fixes.md": { hasNoExample: true, hasNoCommands: true },
   "docs/engine.md": { hasNoExample: true, hasNoCommands: true },
   "docs/limits.md": { hasNoExample: true, hasNoCommands: true },
   "docs/gvproxy.md": {

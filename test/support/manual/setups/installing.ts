@@ -20,7 +20,7 @@ export const INSTALLING: Setups = {
     firstExample: {
       withoutWeft: true,
       before: {
-        async "You can upgrade from any release"([a]) {
+        async "A host or cluster of the previous release"([a]) {
           await a.must(`sudo apt install ${a.system.give(earlierPackage(earlierWeft(LATEST_RELEASE)))}`);
           await a.copyPackages("/share");
         },

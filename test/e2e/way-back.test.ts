@@ -1,0 +1,84 @@
+// The way back of docs/upgrade.md, with the latest release: for a worker and for the manager, until both are upgraded.
+// @needs release:latest
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
+import { Daemon, type DaemonOptions, eventually, WEFT } from "../support/daemon.ts";
+import { Lab, type Outcome } from "../support/hosts.ts";
+import { earlierWeft } from "../support/packages/earlier.ts";
+import { clusterHosts, hostOnLink, join } from "../support/topologies/cluster-hosts.ts";
+import { HeldConnections } from "../support/traffic/held-connections.ts";
+
+const RELEASED = earlierWeft(LATEST_RELEASE);
+const [MANAGER, WORKER] = [0, 1];
+const lab = new Lab();
+const held = new HeldConnections(lab);
+const programs = [RELEASED, RELEASED];
+let daemons: readonly Daemon[];
+
+const optionsOf = (at: number): DaemonOptions => ({
+  nodeName: "ab"[at]!,
+  get weft() {
+    return programs[at]!;
+  },
+});
+
+async function upgrade(at: number): Promise<void> {
+  programs[at] = WEFT;
+  await daemons[at]!.replace();
+}
+
+const rollBack = (at: number): Promise<Outcome> =>
+  daemons[at]!.cli(["daemon", "--rollback", "--yes", "--state-dir", daemons[at]!.stateDir]);
+const networksOn = async (at: number): Promise<string[]> => (await daemons[at]!.must("network", "ls", "--format", "{{.Name}}")).split("\n");
+
+/** A change on the manager reaches the worker. */
+async function expectWorking(network: string): Promise<void> {
+  await daemons[MANAGER]!.must("network", "create", "-d", "overlay", network);
+  await eventually("the worker follows", async () => (await networksOn(WORKER)).includes(network));
+  await held.expectAlive();
+}
+
+beforeAll(async () => {
+  const { link } = await clusterHosts(lab, 0);
+  const hosts = [await hostOnLink(lab, link, 0, "a"), await hostOnLink(lab, link, 1, "b")];
+  daemons = await Promise.all(hosts.map((host, at) => Daemon.start(lab, host, optionsOf(at))));
+  await join({ link, hosts, daemons });
+  await daemons[MANAGER]!.must("network", "create", "-d", "overlay", "--opt", "encrypted", "shop");
+  await eventually("the worker has the network", async () => (await networksOn(WORKER)).includes("shop"));
+  for (const daemon of daemons) await daemon.must("sandbox", "create", "--network", "shop", `on-${daemons.indexOf(daemon)}`);
+  const [client] = await Promise.all(daemons.map(async (daemon, at) => held.holder(await daemon.enter(`on-${at}`))));
+  const [{ NetworkSettings }] = await daemons[WORKER]!.json("sandbox", "inspect", "on-1");
+  held.hold(client!, "between-hosts", `tcp ${NetworkSettings.Networks.shop.IPAddress} 7`);
+  await held.expectAlive();
+});
+afterAll(() => lab.dispose());
+
+it.each([
+  ["worker", WORKER, "bridge"],
+  ["manager", MANAGER, "overlay"],
+])("the %s goes back, and keeps its open connection", async (role, at, driver) => {
+  const daemon = daemons[at]!;
+  await upgrade(at);
+  await daemon.must("network", "create", "-d", driver, "later");
+  expect(await rollBack(at)).toMatchObject({ code: 1, stderr: expect.stringContaining("stop it first") });
+
+  await daemon.sigterm();
+  const { code, stdout } = await rollBack(at);
+  expect([code, stdout.split("\n").filter((line) => line.startsWith("  "))]).toEqual([0, ["  network later is removed"]]);
+  programs[at] = RELEASED;
+  await daemon.start();
+  await expectWorking(`after-${role}`);
+  expect(await networksOn(at)).not.toContain("later");
+});
+
+it("no host goes back once both are upgraded", async () => {
+  for (const at of [MANAGER, WORKER]) await upgrade(at);
+  await eventually("the upgrade is finished", () => daemons[MANAGER]!.log.includes("the cluster's upgrade is finished"));
+  await expectWorking("after-both");
+  for (const [at, daemon] of daemons.entries()) {
+    await daemon.sigterm();
+    expect(await rollBack(at)).toMatchObject({ code: 1, stderr: expect.stringContaining("all hosts of its cluster are upgraded") });
+    await daemon.start();
+  }
+  await held.expectAlive();
+});
