@@ -3,10 +3,12 @@
 //
 //   router (visitors, the internet, the apt repository) ── a: manager, the project shop with its domains
 //                                                       ╰─ b: worker, the project blog
+// @reads docs/upgrade.md
 
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { eventually } from "../daemon.ts";
 import { type Background, Host, Lab } from "../hosts.ts";
+import { exampleOf } from "../manual/pages.ts";
 import { VERSION } from "../packages/release.ts";
 import { HeldConnections } from "../traffic/held-connections.ts";
 import { INTERNET, StockLan } from "./stock-lan.ts";
@@ -122,6 +124,25 @@ export function upgradeJourney(more: More): void {
     await b.must("sudo apt update && sudo apt upgrade --yes");
     await expectCurrent(b);
     await expectVersions(EARLIER, VERSION);
+    await expectProjects();
+    await held.expectAlive();
+  });
+
+  it("keeps them while the worker goes back by the manual's steps, and is upgraded again", async () => {
+    await b.must("docker run --detach --name later --network blog_default nginx");
+    await b.must(`mkdir previous && cd previous && apt-get download weft=${EARLIER} weft-caddy=${EARLIER}`);
+    const [stop, rollBack, install, start] = exampleOf("upgrade.md", "Going back")[0]!.steps.map(({ command }) => `sudo ${command}`);
+    await b.must(stop!);
+    const losses = (await b.must(`${rollBack} --yes`)).split("\n").filter((line) => line.startsWith("  "));
+    expect(losses).toEqual(["  container later has no network until you restart it"]);
+    await b.must(`${install} --yes && ${start} && docker restart later`);
+    expect(await b.must("dpkg-query --show weft | cut -f 2")).toBe(EARLIER);
+    await expectProjects();
+    await held.expectAlive();
+    expect(await b.must("docker exec later wget -qO- -T 5 http://web/")).toBe("hello");
+
+    await b.must("docker rm --force later && sudo apt upgrade --yes");
+    await expectCurrent(b);
     await expectProjects();
     await held.expectAlive();
   });

@@ -57,7 +57,7 @@ export const INSTALLING: Omissions = {
         commands: ["apt install ./weft*_0.7.0_amd64.deb"],
       },
       {
-        reason: "test/nightly/installed-upgrade-latest.test.ts runs these steps",
+        reason: "test/nightly/installed-upgrade.test.ts runs these steps",
         commands: [
           "systemctl stop weft.service weft.socket weft-docker.socket",
           "weft daemon --rollback",
