@@ -108,7 +108,8 @@ describe("a cluster", () => {
     expect(sentences(host.cluster!.status().warnings)).toEqual([expect.stringContaining(`endpoint ${old.name} has 10.1.0.5`)]);
     await world.finish("disconnect elsewhere", other.controller!.disconnect(taken.id));
     await expect(world.finish("connect", host.controller!.connect(web.id, "10.1.0.5"))).rejects.toMatchObject({ code: "ADDRESS_IN_USE" });
-    await world.time.pass(61_000);
+    // The host publishes again within a minute. Hosts that the row doesn't concern get it with their next heartbeat.
+    await world.time.pass(66_000);
     expect(await story.differences()).toEqual([]);
   });
 

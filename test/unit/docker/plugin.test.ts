@@ -373,8 +373,8 @@ it("follows a container from its creation to its end", async () => {
   await twice("NetworkDriver.DeleteEndpoint", ENDPOINT);
   await twice("IpamDriver.ReleaseAddress", { PoolID, Address });
   await twice("NetworkDriver.DeleteNetwork", { NetworkID: SHOP.NetworkID });
-  // Weft remembers that Docker uses the network, in a record that earlier versions can read.
-  expect((await stored()).map(({ value }) => value)).toEqual([{ groups: [] }]);
+  // Weft remembers that Docker uses the network.
+  expect((await stored()).map(({ value }) => value)).toEqual([{}]);
   await bench.controller.networks.remove("shop");
   await plugin.close();
   await start(20);

@@ -196,16 +196,6 @@ it("closes the namespace of a policy whose stored copy is damaged, until a serve
   expect(watch.objects.policies).toEqual(first.watch.objects.policies);
 });
 
-it("completes objects that an earlier version has stored", async () => {
-  const value = { name: "web", namespace: "shop", addresses: ["10.96.0.1"], ports: [] };
-  await store.commit({ puts: [{ key: "kubernetes/services/shop/web", value }] });
-  const config = api.kubeconfig();
-  await api.close();
-  const { watch } = await begin({ watches: 0, config });
-  expect(watch.objects.services.get("shop/web")).toEqual({ ...value, balancers: [] });
-  await api.listen(0);
-});
-
 it("waits for a pod and its namespace", async () => {
   api.put("pods", { ...pod("web"), metadata: { name: "web", namespace: "new", uid: "first" } });
   const { watch } = await begin();

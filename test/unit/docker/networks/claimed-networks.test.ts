@@ -302,7 +302,7 @@ describe("in a cluster", () => {
     const [first, second] = [a.on.host.cluster!, c.on.host.cluster!];
     await b.up();
     await cluster.finish(first.updateNode(second.self!.id, { role: "manager" }));
-    await cluster.settle();
+    while (second.whyNoManager() !== null) await cluster.settle();
     const etcd = { endpoints: ["https://192.0.2.99:2379"], authorityFile: "", certificateFile: "", keyFile: "" };
     await cluster.finish<unknown>(place === "etcd" ? first.moveStore(etcd) : first.updateNode(first.self!.id, { role: "worker" }));
     await cluster.compare();
