@@ -35,7 +35,7 @@ import { CLUSTER_KEY, ENDPOINT_PREFIX, nodeKey as rowKeyOf, type SharedStore, ST
 import { withSealedRing } from "./sealed-store.ts";
 import { isStationary } from "./sites.ts";
 import { unreadableRows } from "./status.ts";
-import { nextStoreId } from "./store-id.ts";
+import { restoredStoreId } from "./store-id.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
 import type { ClusterHost } from "./view.ts";
 import type { ManagerAddress, Reach } from "./wire.ts";
@@ -217,7 +217,7 @@ export class Joining {
           .filter(([key, value]) => !isFormer(key, value) && !(key.startsWith(ENDPOINT_PREFIX) && unreadable.has(key)))
           .map(([key, value]) => ({ key, value: value as Json })),
         { key: CLUSTER_KEY, value: { ...known, nextNumber: number + 1 } as unknown as Json },
-        { key: STORE_KEY, value: { id: nextStoreId([backup.store], randomBytes) } },
+        { key: STORE_KEY, value: { id: restoredStoreId(backup.store, randomBytes) } },
         { key: rowKeyOf(id), value: rowOf(description, place) as unknown as Json },
       ],
     });

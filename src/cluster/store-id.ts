@@ -19,6 +19,13 @@ export function generationOf(store: string): number {
 export const nextStoreId = (stores: readonly string[], randomBytes: RandomBytes): string =>
   `${Math.max(0, ...stores.map(generationOf)) + 1}-${newHexId(randomBytes)}`;
 
+/** After a backup, the store may have moved this often. Hosts would take a restored store of their own generation for an older one. */
+const GENERATIONS_SKIPPED = 16;
+
+/** Returns an id for the rows of a backup from this store. */
+export const restoredStoreId = (store: string, randomBytes: RandomBytes): string =>
+  `${generationOf(store) + GENERATIONS_SKIPPED}-${newHexId(randomBytes)}`;
+
 /** Gossip carries a single number, which must show which rows are newer even across stores. A revision has 40 bits, and a generation 13. */
 export const stampOf = (store: string, revision: number): number =>
   Math.min(generationOf(store), GENERATIONS - 1) * REVISIONS + Math.min(revision, REVISIONS - 1);
