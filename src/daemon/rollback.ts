@@ -1,6 +1,9 @@
 // `weft daemon --rollback`: puts back the copy of the store from before the last upgrade, so that the previous release can start again.
 //
-//   unpack the copy ─> name what would be lost, and ask ─> carry over how far manual keys were used ─> rename it to the store
+//   unpack the copy ─> name what would be lost, and ask ─> carry over what other hosts rely on ─> rename it to the store
+//
+// Two things are carried over. A peer with manual keys would drop datagrams whose sequence numbers it has seen. And hosts don't follow a
+// manager whose rows are older than theirs; until the upgrade is finished, the previous release can read those rows.
 //
 // Only the rename changes the store, so the command can be interrupted and repeated. The caller has the lock on the state directory.
 
@@ -9,10 +12,12 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { gunzipSync } from "node:zlib";
 import { forbidden, notFound, WeftError } from "../base/errors.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { upgradeStateOf } from "../cluster/upgrade-status.ts";
 import type { ConfirmRollback } from "../config/defaults.ts";
-import { CLUSTER_ROWS_PREFIX, ESP_HAND_PREFIX } from "../store/keys.ts";
-import { openLmdbStore, STORE_FILE } from "../store/lmdb.ts";
+import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
+import { CLUSTER_ROWS_PREFIX, DOCKER_PREFIX, ESP_HAND_PREFIX, NETWORK_PREFIX } from "../store/keys.ts";
+import { askOnce, openLmdbStore, STORE_FILE } from "../store/lmdb.ts";
 import { copyPathOf, deleteCopy, FILE_MODE, renameDurably } from "../store/lmdb-copy.ts";
 import { type Entries, isObject, type JsonObject } from "../store/migrations/migration.ts";
 
@@ -33,34 +38,51 @@ async function entriesIn(path: string): Promise<Entries> {
   }
 }
 
-function refuseUpgradedCluster(now: Entries): void {
+/** Returns whether the cluster's state stays as it is. Throws if the cluster refuses the previous release. */
+function keepsClusterState(now: Entries): boolean {
   const rows = [...now].filter(([key]) => key.startsWith(CLUSTER_ROWS_PREFIX));
   const { isFinished, hasOtherHosts } = upgradeStateOf(rows.map(([key, value]) => ({ key: key.slice(CLUSTER_ROWS_PREFIX.length), value })));
-  if (!isFinished || !hasOtherHosts) return;
+  if (!isFinished) return true;
+  if (!hasOtherHosts) return false;
   throw forbidden(
     "this host can't go back, because all hosts of its cluster are upgraded, and now refuse the previous release: keep this version, and start the daemon again",
   );
 }
 
-function lossesBetween(now: Entries, then: Entries): string[] {
-  // Other hosts get the cluster's objects again from the manager that has them.
-  const hasClusterState = now.has(`${CLUSTER_ROWS_PREFIX}meta/store`) && !now.has(`${CLUSTER_ROWS_PREFIX}copy`);
+/** Reports whether the host is the manager that has the cluster's state in its store. */
+const leadsCluster = (entries: Entries): boolean =>
+  entries.has(`${CLUSTER_ROWS_PREFIX}meta/store`) && !entries.has(`${CLUSTER_ROWS_PREFIX}copy`);
+
+/** Docker keeps its own networks, and the previous release won't know those that it has created since. */
+function lostDockerNetworks(now: Entries, then: Entries): string[] {
+  return [...now].flatMap(([key, record]) => {
+    if (!key.startsWith(`${DOCKER_PREFIX}network/`) || then.has(key) || !isObject(record) || record.isRemoved) return [];
+    const network = now.get(`${NETWORK_PREFIX}${record.network}`);
+    if (!isObject(network)) return [];
+    const name = String(network.composeName ?? network.name);
+    const remedy = network.composeName
+      ? `afterwards, run \`weft project apply --network ${shellWord(name)}\` and \`docker compose up -d\` in its project's folder`
+      : "afterwards, remove it, and create it again";
+    return `Docker's network ${name} stops working: ${remedy}`;
+  });
+}
+
+function changedObjects(now: Entries, then: Entries, keepsCluster: boolean): string[] {
   const objectAt = (entries: Entries, key: string): JsonObject | undefined => [entries.get(key)].find(isObject);
-  return Object.entries(OBJECTS).flatMap(([kind, fields]) =>
-    [...new Set([...now.keys(), ...then.keys()])]
-      .filter((key) => key.startsWith(`${kind}/`))
-      .flatMap((key) => {
-        const [current, old] = [objectAt(now, key), objectAt(then, key)];
-        const { name, address, cluster, engine } = current ?? old ?? {};
-        if (cluster === true && !hasClusterState) return [];
-        const object = `${kind} ${name ?? address}`;
-        if (engine !== undefined) return old === undefined ? `container ${name} has no network until you restart it` : [];
-        if (old === undefined) return `${object} is removed`;
-        if (current === undefined) return `${object} comes back`;
-        const changed = fields.filter((field) => !isDeepStrictEqual(current[field], old[field]));
-        return changed.length === 0 ? [] : `${object} gets its earlier ${changed.join(", ")}`;
-      })
-      .sort(),
+  const lossAt = (kind: keyof typeof OBJECTS, key: string): string | [] => {
+    const [current, old] = [objectAt(now, key), objectAt(then, key)];
+    const { name, address, cluster, engine, labels } = current ?? old ?? {};
+    if ((cluster === true && keepsCluster) || (kind === "network" && isObject(labels) && DOCKER_NETWORK_LABEL in labels && !old)) return [];
+    if (engine !== undefined) return old === undefined ? `container ${name} has no network until you restart it` : [];
+    const object = `${kind} ${(current ?? old)?.composeName ?? name ?? address}`;
+    if (old === undefined) return `${object} is removed`;
+    if (current === undefined) return `${object} comes back`;
+    const changed = OBJECTS[kind].filter((field) => !isDeepStrictEqual(current[field], old[field]));
+    return changed.length === 0 ? [] : `${object} gets its earlier ${changed.join(", ")}`;
+  };
+  const keys = [...new Set([...now.keys(), ...then.keys()])];
+  return (Object.keys(OBJECTS) as (keyof typeof OBJECTS)[]).flatMap((kind) =>
+    keys.flatMap((key) => (key.startsWith(`${kind}/`) ? lossAt(kind, key) : [])).sort(),
   );
 }
 
@@ -69,16 +91,6 @@ function unpack(copy: string, draft: string): void {
     writeFileSync(draft, gunzipSync(readFileSync(copy)), { mode: FILE_MODE, flush: true });
   } catch (error) {
     throw new WeftError("DATA_LOSS", `cannot unpack ${copy} (${(error as Error).message}): free some space, or restore a backup instead`);
-  }
-}
-
-/** A peer would drop the datagrams whose numbers it has already seen. */
-async function carrySequenceNumbers(now: Entries, draft: string): Promise<void> {
-  const store = await openLmdbStore(draft, { keepsFormat: true });
-  try {
-    await store.commit({ puts: [...now].filter(([key]) => key.startsWith(ESP_HAND_PREFIX)).map(([key, value]) => ({ key, value })) });
-  } finally {
-    await store.close();
   }
 }
 
@@ -93,13 +105,15 @@ export async function rollBack(stateDir: string, confirm: ConfirmRollback): Prom
     );
   }
   const now = await entriesIn(path);
-  refuseUpgradedCluster(now);
+  const keepsCluster = keepsClusterState(now);
   const removeDraft = (): void => [draft, `${draft}-lock`].forEach((file) => void rmSync(file, { force: true }));
   try {
     removeDraft();
     unpack(copy, draft);
-    await confirm({ since: made.toISOString(), losses: lossesBetween(now, await entriesIn(draft)) });
-    await carrySequenceNumbers(now, draft);
+    const then = await entriesIn(draft);
+    await confirm({ since: made.toISOString(), losses: [...lostDockerNetworks(now, then), ...changedObjects(now, then, keepsCluster)] });
+    const prefixes = [ESP_HAND_PREFIX, ...(keepsCluster && leadsCluster(now) ? [CLUSTER_ROWS_PREFIX] : [])];
+    await askOnce({ kind: "carryOver", from: path, path: draft, prefixes });
     renameDurably(draft, path);
     deleteCopy(path);
   } finally {

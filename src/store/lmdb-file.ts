@@ -16,13 +16,10 @@ import { deleteCopy, FILE_MODE, keepCopy, replacesSecret } from "./lmdb-copy.ts"
 import { corrupt, hostFailure, lmdbFailure } from "./lmdb-failures.ts";
 import { migrateTexts, type PendingMigration } from "./lmdb-migration.ts";
 import { LMDB_OPTIONS } from "./lmdb-probe.ts";
-import { decode, encode, revisionOf } from "./lmdb-record.ts";
+import { decode, encode, HEADER_KEY, revisionOf } from "./lmdb-record.ts";
 import { refill, reservedBytes, tryReserve } from "./lmdb-reserve.ts";
 import { FIRST_FORMAT, FORMAT } from "./migrations/index.ts";
 import type { CommitResult, DamagedEntry, Entry, Json, Survey, Transaction } from "./store.ts";
-
-/** Sorts before all other keys and is never returned. Its revision is the store's revision. */
-const HEADER_KEY = " header";
 
 /** With less free space than this on the disk and in the reserve, only deletions are accepted. They may need some space themselves. */
 const SPARE_BYTES = 256 * 1024;
@@ -54,8 +51,6 @@ export interface FileOptions {
   readonly mapBytes?: number;
   /** Another process writes the file, and this one only reads it. */
   readonly isShared?: boolean;
-  /** Entries are read and written as they are, without a migration. */
-  readonly keepsFormat?: boolean;
 }
 
 export class LmdbFile {
@@ -66,8 +61,6 @@ export class LmdbFile {
   /** Identifies the file that was opened. */
   #file: Pick<Stats, "dev" | "ino">;
   #revision = 0;
-  /** What changes are written in. */
-  #format = FORMAT;
   /** Null: the file has today's format. */
   #migration: PendingMigration | null = null;
   /** Why nothing can be written; null if writes are possible, as far as is known. */
@@ -78,13 +71,13 @@ export class LmdbFile {
   #restsUntilMs = 0;
 
   /** Throws the errors of openLmdbStore. */
-  constructor(path: string, { mapBytes, isShared = false, keepsFormat = false }: FileOptions = {}) {
+  constructor(path: string, { mapBytes, isShared = false }: FileOptions = {}) {
     this.#path = path;
     this.#mapBytes = mapBytes;
     this.#db = isShared ? open<string, string>({ path, ...LMDB_OPTIONS, readOnly: true }) : this.#open();
     this.#file = statSync(path);
     try {
-      this.#readHeader(keepsFormat);
+      this.#readHeader();
     } catch (error) {
       void this.#db.close();
       throw error;
@@ -128,7 +121,7 @@ export class LmdbFile {
     }
   }
 
-  #readHeader(keepsFormat: boolean): void {
+  #readHeader(): void {
     const header = this.get(HEADER_KEY);
     if (header === null) {
       if (this.#db.getKeysCount({ limit: 1 }) > 0) throw corrupt(this.#path, "it has records but no header");
@@ -146,8 +139,7 @@ export class LmdbFile {
       );
     }
     this.#revision = header.revision;
-    if (keepsFormat) this.#format = version;
-    else if (version < FORMAT) this.#migration = migrateTexts(new Map(this.#texts("")), version, header.revision);
+    if (version < FORMAT) this.#migration = migrateTexts(new Map(this.#texts("")), version, header.revision);
   }
 
   #text(key: string): string | undefined {
@@ -296,7 +288,7 @@ export class LmdbFile {
   }
 
   #writeHeader(): void {
-    this.#db.putSync(HEADER_KEY, encode(this.#revision, JSON.stringify({ version: this.#format })));
+    this.#db.putSync(HEADER_KEY, encode(this.#revision, JSON.stringify({ version: FORMAT })));
   }
 
   /** Throws if the file was deleted or moved away. It could still be written, but the next daemon wouldn't find it. */

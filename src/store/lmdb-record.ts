@@ -3,6 +3,9 @@
 import { crc32 } from "node:zlib";
 import type { Json } from "./store.ts";
 
+/** Sorts before all other keys. Its value has the store's format, and its revision is the store's revision. */
+export const HEADER_KEY = " header";
+
 const CHECKSUM_LENGTH = 8;
 
 const checksum = (text: string): string => crc32(text).toString(16).padStart(CHECKSUM_LENGTH, "0");

@@ -6,6 +6,7 @@ import { parentPort } from "node:worker_threads";
 import { type ErrorCode, WeftError } from "../base/errors.ts";
 import type { Phrase } from "../base/phrase.ts";
 import { type FileOptions, LmdbFile, type Outcome, type SurveySince, type TextTransaction } from "./lmdb-file.ts";
+import { carryOver, storedFormat } from "./lmdb-raw.ts";
 import type { Entry, Survey } from "./store.ts";
 
 /** How often it checks whether the disk can be written. */
@@ -14,6 +15,8 @@ const CHECK_MS = 5000;
 export type StoreRequest =
   | { readonly kind: "readAhead"; readonly path: string }
   | { readonly kind: "open"; readonly path: string; readonly options: FileOptions }
+  | { readonly kind: "storedFormat"; readonly path: string }
+  | { readonly kind: "carryOver"; readonly from: string; readonly path: string; readonly prefixes: readonly string[] }
   | { readonly kind: "surveySince"; readonly revision: number }
   | { readonly kind: "get"; readonly key: string }
   | { readonly kind: "survey"; readonly prefix: string }
@@ -23,6 +26,8 @@ export type StoreRequest =
 export interface StoreReplies {
   readonly readAhead: { readonly revision: number; readonly survey: Survey };
   readonly surveySince: SurveySince;
+  readonly storedFormat: number | undefined;
+  readonly carryOver: unknown;
   readonly open: undefined;
   readonly get: Entry | null;
   readonly survey: Survey;
@@ -55,6 +60,8 @@ async function answer(request: StoreRequest): Promise<StoreReplies[keyof StoreRe
       await shared.close();
     }
   }
+  if (request.kind === "storedFormat") return await storedFormat(request.path);
+  if (request.kind === "carryOver") return await carryOver(request.from, request.path, request.prefixes);
   if (request.kind === "open") {
     file = new LmdbFile(request.path, request.options);
     return undefined;

@@ -46,6 +46,14 @@ export async function readAhead(path: string): Promise<StoreAhead | null> {
   }
 }
 
+/** For the requests of lmdb-raw.ts, which need no open store. */
+export async function askOnce<K extends "storedFormat" | "carryOver">(
+  request: StoreRequest & { readonly kind: K },
+): Promise<StoreReplies[K]> {
+  const thread = new StoreThread(request.path);
+  return await thread.ask<K>(request).finally(() => thread.end());
+}
+
 interface OpenOptions extends Omit<FileOptions, "isShared"> {
   readonly ahead?: StoreAhead | null;
 }

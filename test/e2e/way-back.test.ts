@@ -49,17 +49,18 @@ beforeAll(async () => {
   const [client] = await Promise.all(daemons.map(async (daemon, at) => held.holder(await daemon.enter(`on-${at}`))));
   const [{ NetworkSettings }] = await daemons[WORKER]!.json("sandbox", "inspect", "on-1");
   held.hold(client!, "between-hosts", `tcp ${NetworkSettings.Networks.shop.IPAddress} 7`);
-  await held.expectAlive();
 });
 afterAll(() => lab.dispose());
 
 it.each([
-  ["worker", WORKER, "bridge"],
-  ["manager", MANAGER, "overlay"],
-])("the %s goes back, and keeps its open connection", async (role, at, driver) => {
+  ["worker", WORKER],
+  ["manager", MANAGER],
+])("the %s goes back, and keeps its open connection and the cluster's changes", async (role, at) => {
   const daemon = daemons[at]!;
+  await held.expectAlive();
   await upgrade(at);
-  await daemon.must("network", "create", "-d", driver, "later");
+  await daemon.must("network", "create", "later");
+  await expectWorking(`during-${role}`);
   expect(await rollBack(at)).toMatchObject({ code: 1, stderr: expect.stringContaining("stop it first") });
 
   await daemon.sigterm();
@@ -68,7 +69,7 @@ it.each([
   programs[at] = RELEASED;
   await daemon.start();
   await expectWorking(`after-${role}`);
-  expect(await networksOn(at)).not.toContain("later");
+  expect((await networksOn(at)).filter((name) => ["later", `during-${role}`].includes(name))).toEqual([`during-${role}`]);
 });
 
 it("no host goes back once both are upgraded", async () => {

@@ -61,18 +61,40 @@ it("names what has changed since the upgrade", async () => {
   ]);
 });
 
-it("names the cluster's objects only on the manager that has them in its file", async () => {
-  const changes = { "network/5": { name: "wide", cluster: true }, "cluster/rows/meta/store": {} };
-  expect(await lossesOf((await upgraded(changes)).folder)).toEqual(["network wide is removed"]);
-  expect(await lossesOf((await upgraded({ ...changes, "cluster/rows/copy": {} })).folder)).toEqual([]);
+it("names Docker's new networks as Compose does, with the command that repairs them", async () => {
+  const changes = {
+    "network/5": { name: "docker-9e9e5fc7122a", composeName: "blog_default", labels: { "com.docker.network.id": "9e9e" } },
+    "docker/network/9e9e": { network: "5" },
+  };
+  expect(await lossesOf((await upgraded(changes)).folder)).toEqual([
+    expect.stringMatching(/^Docker's network blog_default stops working: .*`weft project apply --network blog_default`/),
+  ]);
+});
+
+const IN_CLUSTER = { "network/5": { name: "wide", cluster: true }, "cluster/rows/meta/store": { id: "a" }, "cluster/rows/network/5": 1 };
+
+it("keeps the cluster's rows on the manager that has them, with their revisions", async () => {
+  const { folder, path } = await upgraded(IN_CLUSTER);
+  expect(await lossesOf(folder)).toEqual([]);
+  const store = await openLmdbStore(path);
+  const revision = Object.keys(BEFORE).length + 1;
+  expect(await store.get("cluster/rows/network/5")).toMatchObject({ value: 1, revision });
+  expect(await store.commit({ puts: [{ key: "a", value: 1 }] })).toEqual({ committed: true, revision: revision + 1 });
+  await store.close();
+});
+
+it("leaves it to the manager to send other hosts the cluster's rows again", async () => {
+  const { folder, path } = await upgraded({ ...IN_CLUSTER, "cluster/rows/copy": {} });
+  expect(await lossesOf(folder)).toEqual([]);
+  expect((await readStoreFile(path)).entries).toEqual(BEFORE);
 });
 
 const FINISHED = { "cluster/rows/meta/needs": { "protocol-2": "" }, "cluster/rows/node/a": {} };
 
 it("lets the only host of a cluster go back", async () => {
-  const { folder, path } = await upgraded(FINISHED);
-  await lossesOf(folder);
-  expect((await readStoreFile(path)).format).toBe(1);
+  const { folder, path } = await upgraded({ ...IN_CLUSTER, ...FINISHED });
+  expect(await lossesOf(folder)).toEqual(["network wide is removed"]);
+  expect(await readStoreFile(path)).toEqual({ format: 1, entries: BEFORE });
 });
 
 it.each([
