@@ -21,6 +21,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
+import { FORMAT } from "../src/store/migrations/index.ts";
 import { billWithNode } from "./bill-of-materials.mjs";
 import { build, isTcpModuleCurrent, whyNoTcp } from "./build.mjs";
 import { addLmdbAddons } from "./lmdb-addons.mjs";
@@ -98,6 +99,8 @@ export function depends(build) {
   return `libc6 (>= 2.${libc}), libgcc-s1, libstdc++6 (>= 11), libnftables1`;
 }
 
+const APT_HOOK = "/etc/apt/apt.conf.d/50weft-downgrade";
+
 const control = (/** @type {Architecture} */ architecture, /** @type {number} */ kilobytes, /** @type {string} */ needs) => `Package: weft
 Version: ${version}
 Architecture: ${architecture}
@@ -108,6 +111,7 @@ Installed-Size: ${kilobytes}
 Depends: ${needs}
 Recommends: weft-caddy
 Suggests: bash-completion, passt
+Weft-Store-Format: ${FORMAT}
 Description: ${description.split(":")[0]}
  Weft provides Docker-style networks for containers, virtual machines and plain
  programs: bridge networks, published ports, DNS, load balancing, and overlays
@@ -191,6 +195,7 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
     write(join(root, "usr/share", path), await run([join(ROOT, "bin/weft"), "completion", shell]));
   }
   write(join(root, "etc/weft/weft.json"), readFileSync(join(PACKAGING, "weft.json")));
+  write(join(root, APT_HOOK), readFileSync(join(PACKAGING, "apt.conf")));
   const plugin = readFileSync(join(installed, "build/weft-cni"));
   rmSync(join(installed, "build/weft-cni"));
   for (const path of PLUGINS) write(join(root, path), plugin, 0o755);
@@ -208,7 +213,7 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
   await run(["chmod", "-R", "u=rwX,go=rX", root]);
 
   write(join(root, "DEBIAN/control"), control(architecture, Math.ceil(sizeOf(root) / 1024), depends(join(installed, "build"))));
-  write(join(root, "DEBIAN/conffiles"), "/etc/weft/weft.json\n");
+  write(join(root, "DEBIAN/conffiles"), `/etc/weft/weft.json\n${APT_HOOK}\n`);
   for (const name of readdirSync(join(PACKAGING, "debian"))) {
     copyFileSync(join(PACKAGING, "debian", name), join(root, "DEBIAN", name));
     chmodSync(join(root, "DEBIAN", name), 0o755);

@@ -31,6 +31,7 @@ interface Flags {
   readonly purge?: boolean;
   readonly rollback?: boolean;
   readonly removal?: DaemonFlags["removal"];
+  readonly checkFormat?: number;
   readonly releasePort?: string[];
   readonly yes?: boolean;
   readonly rootless?: boolean;
@@ -139,11 +140,11 @@ export function register(program: Command, host: CliRun): void {
         session.reportWarnings(loaded.warnings.map(({ phrase }) => render(phrase)));
         return session.print(describeSettings(loaded));
       }
-      const { removal, releasePort: releasedPorts } = flags;
+      const { removal, releasePort: releasedPorts, checkFormat: readableFormat } = flags;
       if (releasedPorts !== undefined && (flags.portable || flags.purge || flags.replace))
         throw new UsageError("--release-port can't be combined with --portable, --purge or --replace: run it by itself");
-      if (removal !== undefined || releasedPorts !== undefined) {
-        const step = removal === undefined ? { releasedPorts: releasedPorts! } : { removal };
+      const step = { ...(removal && { removal }), ...(releasedPorts && { releasedPorts }), ...(readableFormat && { readableFormat }) };
+      if (Object.keys(step).length > 0) {
         session.host.exitCode = await host.purgeDaemon({ ...daemon, ...step }, (line) => session.print(`${line}\n`));
         return;
       }
@@ -181,6 +182,7 @@ export function register(program: Command, host: CliRun): void {
       collect,
     )
     .addOption(new Option("--removal <step>", "for the scripts of packages").choices(["check", "finish"]).hideHelp())
+    .addOption(new Option("--check-format <number>", "for the scripts of packages").argParser(Number).hideHelp())
     .option("-y, --yes", "with --purge or --rollback: don't ask for confirmation")
     .option("--settings", "list all settings with their effective values, then exit");
 }

@@ -17,7 +17,7 @@ import { native } from "../ports/native.ts";
 import { requireAddon } from "../ports/port.ts";
 import { releasePorts } from "../purge/published-ports.ts";
 import { purge } from "../purge/purge.ts";
-import { checkRemoval, finishRemoval, requireNoContainers } from "../purge/removal.ts";
+import { checkFormat, checkRemoval, finishRemoval, requireNoContainers } from "../purge/removal.ts";
 import { type Addition, bringUp } from "./bring-up.ts";
 import { Handover, waitingDaemon } from "./handover.ts";
 import { installCommand, outlastContainers } from "./image.ts";
@@ -45,6 +45,7 @@ export async function purgeDaemon(flags: DaemonFlags, say: (line: string) => voi
   checkPrivileges();
   requireAddon();
   if (flags.releasedPorts !== undefined) return await releasePorts(flags.releasedPorts, native(), say);
+  if (flags.readableFormat !== undefined) return await checkFormat({ stateDir }, flags.readableFormat, say);
   if (flags.removal === "check") return await checkRemoval({ stateDir, docker }, say);
   if (flags.removal === "finish") return await finishRemoval({ stateDir, docker }, native(), say);
   if (SERVES_HOST) await requireNoContainers({ stateDir, docker });

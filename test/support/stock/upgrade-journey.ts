@@ -130,18 +130,31 @@ export function upgradeJourney(more: More): void {
 
   it("keeps them while the worker goes back by the manual's steps, and is upgraded again", async () => {
     await b.must("docker run --detach --name later --network blog_default nginx");
+    await b.write("news/compose.yaml", "services: { web: { image: nginx } }\nnetworks: { default: { driver: weft } }\n");
+    await b.must("cd news && docker compose up -d");
     await b.must(`mkdir previous && cd previous && apt-get download weft=${EARLIER} weft-caddy=${EARLIER}`);
     const [stop, rollBack, install, start] = exampleOf("upgrade.md", "Going back")[0]!.steps.map(({ command }) => `sudo ${command}`);
+    const { code, output } = await b.type(`${install} --yes`);
+    expect([code, output]).toEqual([100, expect.stringContaining("weft daemon --rollback")]);
+    await expectCurrent(b);
+
     await b.must(stop!);
     const losses = (await b.must(`${rollBack} --yes`)).split("\n").filter((line) => line.startsWith("  "));
-    expect(losses).toEqual(["  container later has no network until you restart it"]);
+    expect(losses).toEqual([
+      expect.stringMatching(/^ {2}Docker's network news_default stops working/),
+      "  container later has no network until you restart it",
+      "  container news-web-1 has no network until you restart it",
+    ]);
+    const [apply, up] = Array.from(losses[0]!.matchAll(/`(.*?)`/g), ([, command]) => command);
     await b.must(`${install} --yes && ${start} && docker restart later`);
     expect(await b.must("dpkg-query --show weft | cut -f 2")).toBe(EARLIER);
     await expectProjects();
     await held.expectAlive();
     expect(await b.must("docker exec later wget -qO- -T 5 http://web/")).toBe("hello");
+    await b.must(`cd news && ${apply} --yes && ${up}`);
+    expect(await b.must("docker exec news-web-1 wget -qO- -T 5 http://web/")).toBe("hello");
 
-    await b.must("docker rm --force later && sudo apt upgrade --yes");
+    await b.must("(cd news && docker compose down) && docker rm --force later && sudo apt upgrade --yes");
     await expectCurrent(b);
     await expectProjects();
     await held.expectAlive();
