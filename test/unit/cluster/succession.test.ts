@@ -1,6 +1,6 @@
 // Which manager serves, on hosts with virtual time and stores in memory: one is lost, another takes over, and all agree in the end.
 import { beforeEach, describe, expect, it } from "vitest";
-import { generationOf, isNewerStore, nextStoreId, stampOf } from "../../../src/cluster/store-id.ts";
+import { generationOf, isNewerStore, nextStoreId, restoredStoreId, stampOf } from "../../../src/cluster/store-id.ts";
 import { sentences } from "../../support/diagnostics.ts";
 import { overlayRecord } from "../../support/fakes/cluster.ts";
 import { random } from "../../support/random.ts";
@@ -21,6 +21,12 @@ describe("ids of stores", () => {
     expect([isNewerStore("1-a/9", "1-a/3"), isNewerStore("1-a/3", "1-a/9"), isNewerStore("1-b/3", "1-a/9")]).toEqual([false, false, true]);
     // Two clusters that were founded have nothing to do with each other.
     expect([isNewerStore("00ff", "00aa"), isNewerStore("00aa", "00ff")]).toEqual([false, false]);
+  });
+
+  it("let a restored backup replace the stores that have followed its own", () => {
+    const moved = nextStoreId([nextStoreId(["00ff"], bytes)], bytes);
+    const restored = restoredStoreId("00ff", (count) => new Uint8Array(count));
+    expect([isNewerStore(restored, moved), isNewerStore(moved, restored)]).toEqual([true, false]);
   });
 
   it("make later stores newer than any revision of earlier ones", () => {
