@@ -1,4 +1,5 @@
-// What the package does before it is removed or downgraded. Unlike a purge, this keeps all state, so a later installation continues with it.
+// What the package does before it is removed or downgraded. Unlike a purge, a removal keeps all state, so a later installation continues
+// with it.
 //
 //   check, while the daemon runs ─> the package stops the daemon ─> finish
 //
