@@ -36,7 +36,7 @@ export type ConfirmRollback = (rollback: { readonly since: string; readonly loss
 export interface DaemonFlags {
   /** Instead of a purge, a step of the package's removal (purge/removal.ts). */
   readonly removal?: "check" | "finish";
-  /** Instead of a purge, the latest format of stores that a package reads (purge/removal.ts). */
+  /** Instead of a purge, the latest format of stores that a package reads (daemon/rollback.ts). */
   readonly readableFormat?: number;
   /** Instead of a purge, the ports to release (purge/published-ports.ts). */
   readonly releasedPorts?: readonly string[];

@@ -6,28 +6,20 @@
 // manager whose rows are older than theirs; until the upgrade is finished, the previous release can read those rows.
 //
 // Only the rename changes the store, so the command can be interrupted and repeated. The caller has the lock on the state directory.
-
-import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isDeepStrictEqual } from "node:util";
 import { gunzipSync } from "node:zlib";
 import { forbidden, notFound, WeftError } from "../base/errors.ts";
-import { shellWord } from "../base/shell-word.ts";
 import { upgradeStateOf } from "../cluster/upgrade-status.ts";
 import type { ConfirmRollback } from "../config/defaults.ts";
-import { DOCKER_NETWORK_LABEL } from "../records/roles.ts";
-import { CLUSTER_ROWS_PREFIX, DOCKER_PREFIX, ESP_HAND_PREFIX, NETWORK_PREFIX } from "../store/keys.ts";
-import { askOnce, openLmdbStore, STORE_FILE } from "../store/lmdb.ts";
+import { CLUSTER_ROWS_PREFIX, ESP_HAND_PREFIX } from "../store/keys.ts";
+import { askOnce, openLmdbStore, readAhead, STORE_FILE } from "../store/lmdb.ts";
 import { copyPathOf, deleteCopy, FILE_MODE, renameDurably } from "../store/lmdb-copy.ts";
-import { type Entries, isObject, type JsonObject } from "../store/migrations/migration.ts";
+import type { Entries } from "../store/migrations/migration.ts";
+import { hasSameMembership, lossesOf } from "./rollback-losses.ts";
 
-/** The objects that users know by name, with the fields that they set. */
-const OBJECTS = {
-  network: ["options", "policies"],
-  service: ["domains", "passwords", "auth", "ports", "labels"],
-  sandbox: ["ports", "egress", "ingress"],
-  peer: [],
-} as const;
+/** EX_TEMPFAIL of sysexits(3). bin/check-downgrade only stops apt for this code. */
+const EXIT_UNREADABLE = 75;
 
 async function entriesIn(path: string): Promise<Entries> {
   const store = await openLmdbStore(path);
@@ -38,51 +30,25 @@ async function entriesIn(path: string): Promise<Entries> {
   }
 }
 
-/** Returns whether the cluster's state stays as it is. Throws if the cluster refuses the previous release. */
-function keepsClusterState(now: Entries): boolean {
-  const rows = [...now].filter(([key]) => key.startsWith(CLUSTER_ROWS_PREFIX));
-  const { isFinished, hasOtherHosts } = upgradeStateOf(rows.map(([key, value]) => ({ key: key.slice(CLUSTER_ROWS_PREFIX.length), value })));
-  if (!isFinished) return true;
-  if (!hasOtherHosts) return false;
-  throw forbidden(
-    "this host can't go back, because all hosts of its cluster are upgraded, and now refuse the previous release: keep this version, and start the daemon again",
-  );
+function upgradeStateIn(entries: Entries): ReturnType<typeof upgradeStateOf> {
+  const rows = [...entries].filter(([key]) => key.startsWith(CLUSTER_ROWS_PREFIX));
+  return upgradeStateOf(rows.map(([key, value]) => ({ key: key.slice(CLUSTER_ROWS_PREFIX.length), value })));
 }
 
 /** Reports whether the host is the manager that has the cluster's state in its store. */
 const leadsCluster = (entries: Entries): boolean =>
   entries.has(`${CLUSTER_ROWS_PREFIX}meta/store`) && !entries.has(`${CLUSTER_ROWS_PREFIX}copy`);
 
-/** Docker keeps its own networks, and the previous release won't know those that it has created since. */
-function lostDockerNetworks(now: Entries, then: Entries): string[] {
-  return [...now].flatMap(([key, record]) => {
-    if (!key.startsWith(`${DOCKER_PREFIX}network/`) || then.has(key) || !isObject(record) || record.isRemoved) return [];
-    const network = now.get(`${NETWORK_PREFIX}${record.network}`);
-    if (!isObject(network)) return [];
-    const name = String(network.composeName ?? network.name);
-    const remedy = network.composeName
-      ? `afterwards, run \`weft project apply --network ${shellWord(name)}\` and \`docker compose up -d\` in its project's folder`
-      : "afterwards, remove it, and create it again";
-    return `Docker's network ${name} stops working: ${remedy}`;
-  });
-}
-
-function changedObjects(now: Entries, then: Entries, keepsCluster: boolean): string[] {
-  const objectAt = (entries: Entries, key: string): JsonObject | undefined => [entries.get(key)].find(isObject);
-  const lossAt = (kind: keyof typeof OBJECTS, key: string): string | [] => {
-    const [current, old] = [objectAt(now, key), objectAt(then, key)];
-    const { name, address, cluster, engine, labels } = current ?? old ?? {};
-    if ((cluster === true && keepsCluster) || (kind === "network" && isObject(labels) && DOCKER_NETWORK_LABEL in labels && !old)) return [];
-    if (engine !== undefined) return old === undefined ? `container ${name} has no network until you restart it` : [];
-    const object = `${kind} ${(current ?? old)?.composeName ?? name ?? address}`;
-    if (old === undefined) return `${object} is removed`;
-    if (current === undefined) return `${object} comes back`;
-    const changed = OBJECTS[kind].filter((field) => !isDeepStrictEqual(current[field], old[field]));
-    return changed.length === 0 ? [] : `${object} gets its earlier ${changed.join(", ")}`;
-  };
-  const keys = [...new Set([...now.keys(), ...then.keys()])];
-  return (Object.keys(OBJECTS) as (keyof typeof OBJECTS)[]).flatMap((kind) =>
-    keys.flatMap((key) => (key.startsWith(`${kind}/`) ? lossAt(kind, key) : [])).sort(),
+/** Returns why the host with this store can't go back, and null if it can. */
+function obstacle(path: string, now: Entries): WeftError | null {
+  const { isFinished, hasOtherHosts } = upgradeStateIn(now);
+  if (isFinished && hasOtherHosts)
+    return forbidden(
+      "this host can't go back, because all hosts of its cluster are upgraded, and refuse the previous release: keep this version",
+    );
+  if (existsSync(copyPathOf(path))) return null;
+  return notFound(
+    `there is no copy ${copyPathOf(path)}: Weft makes it when an upgrade changes the store, and deletes it when secrets are replaced. Unless this host has gone back already, restore a backup from before the upgrade`,
   );
 }
 
@@ -98,25 +64,43 @@ function unpack(copy: string, draft: string): void {
 export async function rollBack(stateDir: string, confirm: ConfirmRollback): Promise<void> {
   const path = join(stateDir, STORE_FILE);
   const [copy, draft] = [copyPathOf(path), `${path}.rollback`];
-  const made = statSync(copy, { throwIfNoEntry: false })?.mtime;
-  if (made === undefined) {
-    throw notFound(
-      `there is no copy ${copy}: Weft makes it when an upgrade changes the store, and deletes it when secrets are replaced. If this version has never run, or has gone back already, just install the previous one. Otherwise restore a backup from before the upgrade`,
-    );
-  }
-  const now = await entriesIn(path);
-  const keepsCluster = keepsClusterState(now);
-  const removeDraft = (): void => [draft, `${draft}-lock`].forEach((file) => void rmSync(file, { force: true }));
+  const now: Entries = existsSync(path) ? await entriesIn(path) : new Map();
+  const refusal = obstacle(path, now);
+  if (refusal !== null) throw refusal;
+  const removeDraft = (): void => {
+    for (const file of [draft, `${draft}-lock`]) rmSync(file, { force: true });
+  };
   try {
     removeDraft();
     unpack(copy, draft);
     const then = await entriesIn(draft);
-    await confirm({ since: made.toISOString(), losses: [...lostDockerNetworks(now, then), ...changedObjects(now, then, keepsCluster)] });
+    const keepsCluster = !upgradeStateIn(now).isFinished && hasSameMembership({ now, then });
+    await confirm({ since: statSync(copy).mtime.toISOString(), losses: lossesOf({ now, then, keepsCluster }) });
     const prefixes = [ESP_HAND_PREFIX, ...(keepsCluster && leadsCluster(now) ? [CLUSTER_ROWS_PREFIX] : [])];
-    await askOnce({ kind: "carryOver", from: path, path: draft, prefixes });
+    if (existsSync(path)) await askOnce({ kind: "carryOver", from: path, path: draft, prefixes });
     renameDurably(draft, path);
     deleteCopy(path);
   } finally {
     removeDraft();
   }
+}
+
+/** Returns the exit code, which isn't 0 if a package that reads stores up to this format couldn't start. A daemon may be running. */
+export async function checkFormat(stateDir: string, readable: number, say: (line: string) => void): Promise<number> {
+  const path = join(stateDir, STORE_FILE);
+  const format = existsSync(path) ? await askOnce({ kind: "storedFormat", path }) : undefined;
+  if (format === undefined || format <= readable) return 0;
+  say(`weft: that version can't start here, because it reads stores up to format ${readable}, and ${path} has format ${format}.`);
+  const ahead = await readAhead(path);
+  await ahead?.thread.end();
+  const refusal = obstacle(path, new Map(ahead?.survey.entries.map(({ key, value }) => [key, value])));
+  if (refusal !== null) {
+    say(`weft: ${refusal.message}`);
+    return EXIT_UNREADABLE;
+  }
+  say("To go back, first restore the store from before the upgrade:");
+  say("  systemctl stop weft.service weft.socket weft-docker.socket");
+  say("  weft daemon --rollback");
+  say("Then repeat the installation, and run `systemctl start weft`.");
+  return EXIT_UNREADABLE;
 }

@@ -1,5 +1,4 @@
-// What the package does before it is removed or downgraded. Unlike a purge, a removal keeps all state, so a later installation continues
-// with it.
+// What the package does before it is removed. Unlike a purge, this keeps all state, so a later installation continues with it.
 //
 //   check, while the daemon runs ─> the package stops the daemon ─> finish
 //
@@ -7,7 +6,7 @@
 // not block its own removal: the package then skips the check.
 
 import { existsSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename } from "node:path";
 import { forbidden } from "../base/errors.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { someOf } from "../base/text.ts";
@@ -23,7 +22,6 @@ import { Forwarding } from "../nat/forwarding.ts";
 import { Nft } from "../nat/nft.ts";
 import { Programs } from "../netns/programs.ts";
 import type { Native } from "../ports/native.ts";
-import { askOnce, STORE_FILE } from "../store/lmdb.ts";
 import { findLeftovers } from "./leftovers.ts";
 import { endPrograms } from "./programs.ts";
 
@@ -84,19 +82,6 @@ export async function checkRemoval(settings: Settings, say: Say): Promise<number
   say("Or, after those commands, remove each `driver: weft` from its files, and any `ipam:` that is then empty.");
   say("Then run `docker compose up -d --force-recreate`.");
   say("To remove Weft anyway, first run `systemctl stop weft.service weft.socket weft-docker.socket`.");
-  return EXIT_IN_USE;
-}
-
-/** Returns the exit code, which isn't 0 if a package that reads stores up to this format couldn't start. */
-export async function checkFormat({ stateDir }: Pick<Settings, "stateDir">, readable: number, say: Say): Promise<number> {
-  const path = join(stateDir, STORE_FILE);
-  const format = existsSync(path) ? await askOnce({ kind: "storedFormat", path }) : undefined;
-  if (format === undefined || format <= readable) return 0;
-  say(`weft: that version can't start here, because it reads stores up to format ${readable}, and ${path} has format ${format}.`);
-  say("To go back, first restore the store from before the upgrade:");
-  say("  systemctl stop weft.service weft.socket weft-docker.socket");
-  say("  weft daemon --rollback");
-  say("Then repeat the installation, and run `systemctl start weft`.");
   return EXIT_IN_USE;
 }
 

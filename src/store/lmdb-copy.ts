@@ -50,7 +50,7 @@ export function replacesSecret(stored: (key: string) => Json | undefined, key: s
   const loses = (before: JsonObject, now: JsonObject, ...fields: readonly string[]): boolean =>
     fields.some((field) => (before[field] ?? null) !== null && !isDeepStrictEqual(before[field], now[field]));
   if (key === CLUSTER_SECRETS_KEY) return loses(fieldsOf(stored(key)), fieldsOf(after()), "key", "exchangeKey", "authorityKey");
-  if (key === CLUSTER_SELF_KEY) return loses(fieldsOf(stored(key)), fieldsOf(after()), "authorities");
+  if (key === CLUSTER_SELF_KEY) return loses(fieldsOf(stored(key)), fieldsOf(after()), "authorities", "certificate");
   // A static peer's record is deleted before its secret. The secrets of the cluster's pairs come and go with the networks that they share.
   if (key.startsWith(PEER_PREFIX)) return after() === undefined && stored(peerSecretKey(key.split("/").at(-1)!)) !== undefined;
   if (!key.startsWith(PEER_SECRET_PREFIX) || stored(clusterPeerKey(key.slice(PEER_SECRET_PREFIX.length))) !== undefined) return false;

@@ -172,7 +172,7 @@ describe("the Debian package", () => {
     });
     await host.must("systemctl", "stop", "weft.service", "weft.socket", "weft-docker.socket");
     expect((await host.run("weft", "ps")).output).toMatch(/start it with `systemctl start weft`$/);
-    await host.must("sh", "-c", "echo '{}' > /etc/weft/weft.json; systemctl start weft; dpkg --configure weft");
+    await host.must("sh", "-c", "echo '{}' > /etc/weft/weft.json; systemctl start weft; dpkg --configure -a");
     expect(await host.must("weft", "status")).toContain("serving");
   });
 

@@ -143,7 +143,6 @@ export function upgradeJourney(more: More): void {
     expect(losses).toEqual([
       expect.stringMatching(/^ {2}Docker's network news_default stops working/),
       "  container later has no network until you restart it",
-      "  container news-web-1 has no network until you restart it",
     ]);
     const [apply, up] = Array.from(losses[0]!.matchAll(/`(.*?)`/g), ([, command]) => command);
     await b.must(`${install} --yes && ${start} && docker restart later`);

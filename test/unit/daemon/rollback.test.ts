@@ -3,7 +3,7 @@
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { rollBack } from "../../../src/daemon/rollback.ts";
+import { checkFormat, rollBack } from "../../../src/daemon/rollback.ts";
 import { openLmdbStore, STORE_FILE } from "../../../src/store/lmdb.ts";
 import { copyPathOf } from "../../../src/store/lmdb-copy.ts";
 import type { Json } from "../../../src/store/store.ts";
@@ -55,18 +55,23 @@ it("names what has changed since the upgrade", async () => {
   expect(await lossesOf((await upgraded(changes, ["network/2", "sandbox/4"])).folder)).toEqual([
     "network lab is removed",
     "network removed comes back",
-    "service web gets its earlier passwords",
-    "container shop-db-1 has no network until you restart it",
+    "service web becomes OPEN: it loses its passwords",
     "peer 192.0.2.2 is removed",
+    "container shop-db-1 has no network until you restart it",
   ]);
 });
 
 it("names Docker's new networks as Compose does, with the command that repairs them", async () => {
   const changes = {
-    "network/5": { name: "docker-9e9e5fc7122a", composeName: "blog_default", labels: { "com.docker.network.id": "9e9e" } },
+    "network/5": { name: "docker-9e9e5fc7122a", project: "blog", composeName: "blog_default", labels: { "com.docker.network.id": "9e9e" } },
     "docker/network/9e9e": { network: "5" },
+    "sandbox/6": { name: "blog-web-1", engine: "docker", labels: { "com.docker.compose.project": "blog" } },
+    "sandbox/7": { name: "door-a", labels: { "weft.door": "" } },
+    "service/8": { name: "blog-web", project: "blog", composeName: "web", auth: { service: "login" } },
+    "service/9": { name: "blog-db", project: "blog", composeName: "db" },
   };
   expect(await lossesOf((await upgraded(changes)).folder)).toEqual([
+    "service blog/web becomes OPEN: it loses its auth",
     expect.stringMatching(/^Docker's network blog_default stops working: .*`weft project apply --network blog_default`/),
   ]);
 });
@@ -81,6 +86,15 @@ it("keeps the cluster's rows on the manager that has them, with their revisions"
   expect(await store.get("cluster/rows/network/5")).toMatchObject({ value: 1, revision });
   expect(await store.commit({ puts: [{ key: "a", value: 1 }] })).toEqual({ committed: true, revision: revision + 1 });
   await store.close();
+});
+
+it("says that a host leaves the cluster that it has joined since, and keeps none of its rows", async () => {
+  const { folder, path } = await upgraded({ ...IN_CLUSTER, "cluster/self": { id: "1", name: "c" } });
+  expect(await lossesOf(folder)).toEqual([
+    expect.stringMatching(/^this host leaves .*`weft node rm --force c`/),
+    "network wide is removed",
+  ]);
+  expect((await readStoreFile(path)).entries).toEqual(BEFORE);
 });
 
 it("leaves it to the manager to send other hosts the cluster's rows again", async () => {
@@ -107,4 +121,17 @@ it.each([
   const [stored, files] = [await readStoreFile(path), readdirSync(folder)];
   await expect(rollBack(folder, () => Promise.reject(new Error("cancelled")))).rejects.toThrow(message);
   expect([await readStoreFile(path), readdirSync(folder)]).toEqual([stored, files]);
+});
+
+it.each([
+  ["can go back", {}, "  weft daemon --rollback"],
+  ["can't", { ...FINISHED, "cluster/rows/node/b": {} }, "all hosts of its cluster are upgraded"],
+])("refuses a package that can't read the store of a host that %s", async (_what, values, advice) => {
+  const { folder } = await upgraded(values);
+  const lines: string[] = [];
+  expect(await checkFormat(folder, 1000, (line) => lines.push(line))).toBe(0);
+  expect(await checkFormat(temporaryFolder(), 1, (line) => lines.push(line))).toBe(0);
+  expect(lines).toEqual([]);
+  expect(await checkFormat(folder, 1, (line) => lines.push(line))).toBe(75);
+  expect(lines.join("\n")).toContain(advice);
 });

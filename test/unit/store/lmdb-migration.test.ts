@@ -128,7 +128,7 @@ it("loses nothing when it is killed at any step", async () => {
 const seed = (text: string): Json => ({ vxlanPort: 4789, secret: { kind: "handshake", seed: text } });
 const OWN = { key: "k", exchangeKey: "x", authorityKey: null };
 const SECRETS = {
-  "cluster/self": { authorities: ["old"], life: 1 },
+  "cluster/self": { authorities: ["old"], certificate: "worker", life: 1 },
   "secret/cluster": OWN,
   "cluster/peer/192.0.2.1": "key",
   "secret/peer/192.0.2.1": seed("pair"),
@@ -139,7 +139,8 @@ const SECRETS = {
 const put = (key: string, value: Json): Transaction[] => [{ puts: [{ key, value }] }];
 
 it.each([
-  ["the cluster's CA is rotated", put("cluster/self", { authorities: ["old", "new"], life: 1 })],
+  ["the cluster's CA is rotated", put("cluster/self", { authorities: ["old", "new"], certificate: "worker", life: 1 })],
+  ["the host gets a certificate for another role", put("cluster/self", { authorities: ["old"], certificate: "manager", life: 1 })],
   ["the host's key is replaced", put("secret/cluster", { ...OWN, key: "other" })],
   ["the host leaves its cluster", [{ deletes: ["cluster/self", "secret/cluster"] }]],
   ["a static peer gets another key", put("secret/peer/192.0.2.2", seed("other"))],
@@ -153,8 +154,10 @@ it.each([
 });
 
 it.each([
-  ["the host starts again", [...put("cluster/self", { authorities: ["old"], life: 2 }), ...put("secret/cluster", OWN)]],
-  ["it is promoted", put("secret/cluster", { ...OWN, authorityKey: "a" })],
+  [
+    "the host starts again",
+    [...put("cluster/self", { authorities: ["old"], certificate: "worker", life: 2 }), ...put("secret/cluster", OWN)],
+  ],
   ["a pair of the cluster needs no keys any more", [{ deletes: ["cluster/peer/192.0.2.1"] }, { deletes: ["secret/peer/192.0.2.1"] }]],
   ["a static peer is added again with its key", put("secret/peer/192.0.2.2", seed("static"))],
   ["a static peer without a key is removed", [{ deletes: ["peer/all/192.0.2.3"] }]],
