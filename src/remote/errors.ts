@@ -1,14 +1,8 @@
 // Why Weft didn't start on a host, from the exit code of ssh and from what ssh, the login shell and Weft have printed.
-
 import { type ErrorCode, WeftError } from "../base/errors.ts";
 import { VERSION } from "../config/defaults.ts";
+import { EXIT_NOT_FOUND, EXIT_REFUSED, EXIT_SSH } from "./exit-codes.ts";
 import { loginOf, type SshHost } from "./host.ts";
-
-/** The host's Weft has refused this user, and its message says why. EX_NOPERM of sysexits.h. */
-export const EXIT_REFUSED = 77;
-/** ssh's own failures. All other codes are those of the command. */
-export const EXIT_SSH = 255;
-const EXIT_NOT_FOUND = 127;
 
 const CODES = {
   /** ssh didn't reach the host. */

@@ -2,7 +2,8 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { ROOT } from "../base/paths.ts";
-import { EXIT_REFUSED, lastMessage, SshError } from "./errors.ts";
+import { lastMessage, SshError } from "./errors.ts";
+import { EXIT_REFUSED } from "./exit-codes.ts";
 import { type RemoteWeft, type SshOptions, whenReady } from "./ssh.ts";
 
 /** Resolves when the command has printed the marker. Throws SshError. */

@@ -1,7 +1,7 @@
 // The program in a laptop's sandbox. Its standard input and output are those of ssh, and descriptor 3 leads to `weft ssh-session`.
 import { Socket } from "node:net";
 import { unlessAborted } from "../../base/waiting.ts";
-import { EXIT_REFUSED } from "../../remote/errors.ts";
+import { EXIT_REFUSED } from "../../remote/exit-codes.ts";
 import { MARKER } from "../../remote/marker.ts";
 import { END_SIGNAL } from "../protocol.ts";
 import { runForwarder } from "./forwarder.ts";

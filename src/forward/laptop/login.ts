@@ -2,7 +2,8 @@
 import { closeSync, openSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { race } from "../../base/waiting.ts";
-import { EXIT_REFUSED, SshError, tooOldError } from "../../remote/errors.ts";
+import { SshError, tooOldError } from "../../remote/errors.ts";
+import { EXIT_REFUSED } from "../../remote/exit-codes.ts";
 import type { SshHost } from "../../remote/host.ts";
 import { openLocalWeft } from "../../remote/local.ts";
 import { openWeft, type RemoteWeft, type SshOptions } from "../../remote/ssh.ts";
