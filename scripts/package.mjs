@@ -21,7 +21,6 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { FORMAT } from "../src/store/migrations/index.ts";
 import { billWithNode } from "./bill-of-materials.mjs";
 import { build, isTcpModuleCurrent, whyNoTcp } from "./build.mjs";
 import { addLmdbAddons } from "./lmdb-addons.mjs";
@@ -101,7 +100,8 @@ export function depends(build) {
 
 const APT_HOOK = "/etc/apt/apt.conf.d/50weft-downgrade";
 
-const control = (/** @type {Architecture} */ architecture, /** @type {number} */ kilobytes, /** @type {string} */ needs) => `Package: weft
+/** @param {Architecture} architecture @param {number} kilobytes @param {string} needs @param {number} storeFormat */
+const control = (architecture, kilobytes, needs, storeFormat) => `Package: weft
 Version: ${version}
 Architecture: ${architecture}
 Maintainer: Weft maintainers <maintainers@weft.invalid>
@@ -111,7 +111,7 @@ Installed-Size: ${kilobytes}
 Depends: ${needs}
 Recommends: weft-caddy
 Suggests: bash-completion, passt
-Weft-Store-Format: ${FORMAT}
+Weft-Store-Format: ${storeFormat}
 Description: ${description.split(":")[0]}
  Weft provides Docker-style networks for containers, virtual machines and plain
  programs: bridge networks, published ports, DNS, load balancing, and overlays
@@ -212,7 +212,9 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
   write(join(root, "usr/share/doc/weft/changelog.gz"), gzipSync(readFileSync(join(ROOT, "CHANGELOG.md")), { level: 9 }));
   await run(["chmod", "-R", "u=rwX,go=rX", root]);
 
-  write(join(root, "DEBIAN/control"), control(architecture, Math.ceil(sizeOf(root) / 1024), depends(join(installed, "build"))));
+  // The other functions of this file work without the sources.
+  const { FORMAT } = await import("../src/store/migrations/index.ts");
+  write(join(root, "DEBIAN/control"), control(architecture, Math.ceil(sizeOf(root) / 1024), depends(join(installed, "build")), FORMAT));
   write(join(root, "DEBIAN/conffiles"), `/etc/weft/weft.json\n${APT_HOOK}\n`);
   for (const name of readdirSync(join(PACKAGING, "debian"))) {
     copyFileSync(join(PACKAGING, "debian", name), join(root, "DEBIAN", name));

@@ -7,10 +7,11 @@ import { expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
-function upgrade(from: string, isRunning: boolean): [code: number | null, stderr: string] {
+function upgrade(from: string, isRunning: boolean, peers = ""): [code: number | null, stderr: string] {
   const folder = temporaryFolder();
   writeFileSync(join(folder, "systemctl"), `#!/bin/sh\nexit ${isRunning ? 0 : 3}\n`, { mode: 0o755 });
   writeFileSync(join(folder, "flock"), "#!/bin/sh\n", { mode: 0o755 });
+  writeFileSync(join(folder, "timeout"), `#!/bin/sh\nprintf '${peers}'\n`, { mode: 0o755 });
   const words = [join(ROOT, "packaging/debian/preinst"), "upgrade", from, "0.8.0"];
   const { status, stderr } = spawnSync("/bin/sh", words, { env: { PATH: folder }, encoding: "utf8" });
   return [status, stderr];
@@ -24,4 +25,9 @@ it.each(["0.1.0", "0.6.0"])("refuses an upgrade from %s until the daemon is stop
 
 it.each(["0.7.0", "0.8.0", "0.10.0", "1.1.0"])("upgrades a running daemon of %s", (from) => {
   expect(upgrade(from, true)).toEqual([0, ""]);
+});
+
+it("names the static peers that have an old key file", () => {
+  const peers = "192.0.2.1 key true\n192.0.2.2 key false\n192.0.2.3 by-hand false\n192.0.2.4 none false\n";
+  expect(upgrade("0.7.0", true, peers)).toEqual([0, expect.stringMatching(/^weft: peer 192\.0\.2\.2 has an old key file[^\n]*\n$/)]);
 });
