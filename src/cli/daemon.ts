@@ -114,8 +114,8 @@ export function register(program: Command, host: CliRun): void {
       if (flags.portable) refuseBesidePortable(flags);
       if (flags.yes && !flags.purge && !flags.rollback)
         throw new UsageError("-y only works with --purge or --rollback: add one, or leave -y out");
-      if (flags.rollback && (flags.purge || flags.replace || flags.releasePort))
-        throw new UsageError("--rollback can't be combined with --purge, --replace or --release-port: run it by itself");
+      if (flags.rollback && (flags.purge || flags.replace || flags.releasePort || flags.settings))
+        throw new UsageError("--rollback can't be combined with --purge, --replace, --release-port or --settings: run it by itself");
       if (flags.install || flags.uninstall) return changeService(session, flags);
       const {
         config = flags.portable ? undefined : hostsConfig(flags, session.host.env),

@@ -1,6 +1,5 @@
 // A backup of a cluster: one document with all its rows and the key of its authority, without which the cluster can't be recreated. A
 // manager restores from it what the cluster has lost, and a host outside a cluster recreates the whole cluster (joining.ts).
-
 import { z } from "zod";
 import { forbidden, invalidArgument, WeftError } from "../base/errors.ts";
 import { refusePrivateWildcards } from "../previous-release/cluster.ts";
@@ -39,8 +38,13 @@ export async function makeBackup(agent: Agent, rows: Store, nowIso: string): Pro
   // Until the upgrade is finished, the rows suit the previous release too.
   const format = replica.protocol >= PROTOCOL ? FORMAT : replica.format;
   const made: Backup = {
-    ...{ kind: "weft-cluster-backup", format, madeAt: nowIso, madeBy: node?.name ?? membership.self.name },
-    ...{ store: replica.store, authorityKey, rows: Object.fromEntries([...(await listOf(rows))].sort(([a], [b]) => (a < b ? -1 : 1))) },
+    kind: "weft-cluster-backup",
+    format,
+    madeAt: nowIso,
+    madeBy: node?.name ?? membership.self.name,
+    store: replica.store,
+    authorityKey,
+    rows: Object.fromEntries([...(await listOf(rows))].sort(([a], [b]) => (a < b ? -1 : 1))),
   };
   return Buffer.from(`${JSON.stringify(made, null, 1)}\n`);
 }

@@ -123,7 +123,8 @@ const READERS: readonly (readonly [prefix: string, read: (value: Json) => unknow
 
 /** What the rows say about their versions. Rows that can't be read say nothing. */
 export function versionsIn(rows: readonly RowChange[]): RowVersions {
-  const [needs, format] = [NEEDS_KEY, FORMAT_KEY].map((wanted) => rows.find(({ key }) => key === wanted)?.value);
+  const needs = rows.find(({ key }) => key === NEEDS_KEY)?.value;
+  const format = rows.find(({ key }) => key === FORMAT_KEY)?.value;
   return { protocol: protocolIn(Object.keys(needs ?? {})) ?? 0, format: Number.isInteger(format) ? Number(format) : FIRST_FORMAT };
 }
 

@@ -24,7 +24,7 @@ import { installCommand, outlastContainers } from "./image.ts";
 import { watchMemory } from "./memory.ts";
 import { postFailure, postRecovery } from "./notices.ts";
 import { requireCpu } from "./old-cpu.ts";
-import { checkFormat, rollBack } from "./rollback.ts";
+import { checkFormat, requireState, rollBack } from "./rollback.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "./signals.ts";
 import { StartFailures } from "./start-failures.ts";
 import type { Startup } from "./startup.ts";
@@ -57,6 +57,7 @@ export async function rollBackDaemon(flags: DaemonFlags, confirm: ConfirmRollbac
   const { stateDir } = loadConfig(flags.config, flags.settings, process.env);
   requireAddon();
   refusePortableState(stateDir);
+  requireState(stateDir);
   const lock = lockStoppedDaemon(stateDir);
   await rollBack(stateDir, confirm).finally(() => closeSync(lock));
 }

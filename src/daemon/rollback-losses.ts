@@ -41,7 +41,9 @@ function lostMembership(comparison: Comparison): string[] {
   const self = objectAt(comparison.now, CLUSTER_SELF_KEY);
   if (self === undefined || hasSameMembership(comparison)) return [];
   const remove = `weft node rm --force ${shellWord(String(self.name))}`;
-  return [`this host leaves its cluster, which it has entered since: if that has other hosts, run \`${remove}\` on a manager`];
+  return [
+    `this host leaves the cluster that it has joined since the upgrade. If the cluster has other hosts, run \`${remove}\` on a manager`,
+  ];
 }
 
 /** Docker keeps its own networks, and the previous release won't know those that it has created since. */
@@ -91,7 +93,8 @@ function objectLosses(kind: Kind, name: string, current: JsonObject | undefined,
 }
 
 function changedObjects({ now, then, keepsCluster }: Comparison, kind: Kind): string[] {
-  const [current, old] = [objectsIn(now, kind, keepsCluster), objectsIn(then, kind, keepsCluster)];
+  const current = objectsIn(now, kind, keepsCluster);
+  const old = objectsIn(then, kind, keepsCluster);
   const names = [...new Set([...current.keys(), ...old.keys()])].sort();
   return names.flatMap((name) => objectLosses(kind, name, current.get(name), old.get(name)));
 }

@@ -2,8 +2,8 @@
 //
 //   unpack the copy ─> name what would be lost, and ask ─> carry over what other hosts rely on ─> rename it to the store
 //
-// Two things are carried over. A peer with manual keys would drop datagrams whose sequence numbers it has seen. And hosts don't follow a
-// manager whose rows are older than theirs; until the upgrade is finished, the previous release can read those rows.
+// The sequence numbers of manual keys don't go back, because the peer would drop the packets as replays. Nor do the leader's rows, because
+// hosts don't follow a manager with older rows than their own. The previous release can read those rows until the upgrade is finished.
 //
 // Only the rename changes the store, so the command can be interrupted and repeated. The caller has the lock on the state directory.
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -44,7 +44,7 @@ function obstacle(path: string, now: Entries): WeftError | null {
   const { isFinished, hasOtherHosts } = upgradeStateIn(now);
   if (isFinished && hasOtherHosts)
     return forbidden(
-      "this host can't go back, because all hosts of its cluster are upgraded, and refuse the previous release: keep this version",
+      "this host can't go back, because all hosts of its cluster are upgraded, and they refuse the previous release: keep this version",
     );
   if (existsSync(copyPathOf(path))) return null;
   return notFound(
@@ -60,10 +60,18 @@ function unpack(copy: string, draft: string): void {
   }
 }
 
+/** Call this before taking the lock, which would create files in a mistyped folder. The store itself may have been moved away. */
+export function requireState(stateDir: string): void {
+  const path = join(stateDir, STORE_FILE);
+  if (existsSync(path) || existsSync(copyPathOf(path))) return;
+  throw notFound(`found no state of Weft in ${stateDir}: run this as the daemon's user, and name its directory with --state-dir`);
+}
+
 /** Changes nothing if `confirm` throws. */
 export async function rollBack(stateDir: string, confirm: ConfirmRollback): Promise<void> {
   const path = join(stateDir, STORE_FILE);
-  const [copy, draft] = [copyPathOf(path), `${path}.rollback`];
+  const copy = copyPathOf(path);
+  const draft = `${path}.rollback`;
   const now: Entries = existsSync(path) ? await entriesIn(path) : new Map();
   const refusal = obstacle(path, now);
   if (refusal !== null) throw refusal;

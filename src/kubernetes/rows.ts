@@ -96,7 +96,8 @@ export function nodeRows(node: NodeObject, { vxlanPort }: PodNetworkSettings, is
     ...{ id, number, name, role: "worker", availability: "active", labels: { ...labels } },
     ...{ addresses: [...own], vxlanPort, clusterPort: 0, fingerprints: [], publicKey: "", exchangeKey: "", version: "" },
     // Nodes exchange nothing, so none ever awaits an upgrade.
-    ...{ features: [PROTOCOL_WORD, ...traits], joinedAt: "" },
+    features: [PROTOCOL_WORD, ...traits],
+    joinedAt: "",
   });
   // flannel's VXLAN doesn't accept plain packets.
   if (flannel?.type !== "vxlan") return [row(nodeId(name), nodeNumber(name), addresses, [DIRECT])];

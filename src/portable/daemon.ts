@@ -2,7 +2,7 @@
 import { createLogger, isJournalStream } from "../base/log.ts";
 import { type ConfirmRollback, type DaemonFlags, VERSION } from "../config/defaults.ts";
 import { portableConfig } from "../config/portable.ts";
-import { rollBack } from "../daemon/rollback.ts";
+import { requireState, rollBack } from "../daemon/rollback.ts";
 import { dieOnBugs, firstSignal, surviveHints } from "../daemon/signals.ts";
 import { captureWarnings } from "../daemon/stderr.ts";
 import { Teardown } from "../daemon/teardown.ts";
@@ -15,6 +15,7 @@ const EXIT_MS = 100;
 /** Restores the store from before the last upgrade. Throws while a daemon is running. */
 export async function rollBackPortableDaemon(flags: DaemonFlags, confirm: ConfirmRollback): Promise<void> {
   const { stateDir } = portableConfig(flags, process.env);
+  requireState(stateDir);
   const release = await lockPortableState(stateDir);
   await rollBack(stateDir, confirm).finally(release);
 }

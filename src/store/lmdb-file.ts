@@ -187,7 +187,8 @@ export class LmdbFile {
 
   /** Writes all transactions in a single LMDB transaction. A conflict affects only its own transaction; a failed write throws for all. */
   commit(transactions: readonly TextTransaction[]): Outcome[] {
-    const [before, migration] = [this.#revision, this.#migration];
+    const before = this.#revision;
+    const migration = this.#migration;
     const migrated = migration?.changed.map((key) => ({ key, json: migration.texts.get(key) ?? "" })) ?? [];
     const written = [...migrated, ...transactions.flatMap(({ puts }) => puts)];
     // Pages may be half empty.

@@ -1,17 +1,13 @@
 // A host of the latest release and a host of this version in one cluster, until the first is upgraded too.
 // test/nightly/rolling-upgrade.test.ts has three hosts with Docker, in each order.
-// @needs release:latest
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
-import { Daemon, type DaemonOptions, eventually, WEFT } from "../support/daemon.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
-import { clusterHosts, hostOnLink, join } from "../support/topologies/cluster-hosts.ts";
+import { type ReleasedPair, releasedPair } from "../support/topologies/released-pair.ts";
 import { echo } from "../support/topologies/routed-host.ts";
 import { HeldConnections } from "../support/traffic/held-connections.ts";
 import { answering } from "../support/traffic/members.ts";
 
-const RELEASED = earlierWeft(LATEST_RELEASE);
 const PORT = 5000;
 const NAMES = ["on-a", "on-b"];
 
@@ -19,30 +15,15 @@ describe.each([
   ["this version", 0],
   ["the release", 1],
 ])("with %s as the manager", (_manager, first) => {
-  const programs = [RELEASED, RELEASED];
   const lab = new Lab();
+  let pair: ReleasedPair;
   let daemons: readonly Daemon[];
   const boxes: Host[] = [];
 
-  const optionsOf = (at: number): DaemonOptions => ({
-    nodeName: "ab"[at]!,
-    get weft() {
-      return programs[at]!;
-    },
-  });
-
-  async function upgrade(at: number): Promise<void> {
-    programs[at] = WEFT;
-    await daemons[at]!.replace();
-  }
-
   beforeAll(async () => {
-    const { link } = await clusterHosts(lab, 0);
-    const hosts = [await hostOnLink(lab, link, 0, "a"), await hostOnLink(lab, link, 1, "b")];
-    daemons = await Promise.all(hosts.map((host, at) => Daemon.start(lab, host, optionsOf(at))));
-    // A cluster that this version starts refuses the release.
-    await join({ link, hosts, daemons });
-    await upgrade(first);
+    pair = await releasedPair(lab);
+    daemons = pair.daemons;
+    await pair.upgrade(first);
     await daemons[0]!.must("network", "create", "-d", "overlay", "--opt", "encrypted", "shop");
     await daemons[0]!.must("service", "create", "--network", "shop", "web");
     for (const [at, daemon] of daemons.entries()) {
@@ -74,7 +55,7 @@ describe.each([
     const [{ NetworkSettings }] = await daemons[1]!.json("sandbox", "inspect", "client-1");
     held.hold(client!, "between-hosts", `tcp ${NetworkSettings.Networks.shop.IPAddress} 7`);
     await held.expectAlive();
-    await upgrade(1 - first);
+    await pair.upgrade(1 - first);
     await held.expectAlive();
   });
 });

@@ -1,31 +1,15 @@
 // The way back of docs/upgrade.md, with the latest release: for a worker and for the manager, until both are upgraded.
-// @needs release:latest
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
-import { Daemon, type DaemonOptions, eventually, WEFT } from "../support/daemon.ts";
+import { type Daemon, eventually } from "../support/daemon.ts";
 import { Lab, type Outcome } from "../support/hosts.ts";
-import { earlierWeft } from "../support/packages/earlier.ts";
-import { clusterHosts, hostOnLink, join } from "../support/topologies/cluster-hosts.ts";
+import { type ReleasedPair, releasedPair } from "../support/topologies/released-pair.ts";
 import { HeldConnections } from "../support/traffic/held-connections.ts";
 
-const RELEASED = earlierWeft(LATEST_RELEASE);
 const [MANAGER, WORKER] = [0, 1];
 const lab = new Lab();
 const held = new HeldConnections(lab);
-const programs = [RELEASED, RELEASED];
+let pair: ReleasedPair;
 let daemons: readonly Daemon[];
-
-const optionsOf = (at: number): DaemonOptions => ({
-  nodeName: "ab"[at]!,
-  get weft() {
-    return programs[at]!;
-  },
-});
-
-async function upgrade(at: number): Promise<void> {
-  programs[at] = WEFT;
-  await daemons[at]!.replace();
-}
 
 const rollBack = (at: number): Promise<Outcome> =>
   daemons[at]!.cli(["daemon", "--rollback", "--yes", "--state-dir", daemons[at]!.stateDir]);
@@ -39,10 +23,8 @@ async function expectWorking(network: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  const { link } = await clusterHosts(lab, 0);
-  const hosts = [await hostOnLink(lab, link, 0, "a"), await hostOnLink(lab, link, 1, "b")];
-  daemons = await Promise.all(hosts.map((host, at) => Daemon.start(lab, host, optionsOf(at))));
-  await join({ link, hosts, daemons });
+  pair = await releasedPair(lab);
+  daemons = pair.daemons;
   await daemons[MANAGER]!.must("network", "create", "-d", "overlay", "--opt", "encrypted", "shop");
   await eventually("the worker has the network", async () => (await networksOn(WORKER)).includes("shop"));
   for (const daemon of daemons) await daemon.must("sandbox", "create", "--network", "shop", `on-${daemons.indexOf(daemon)}`);
@@ -58,7 +40,7 @@ it.each([
 ])("the %s goes back, and keeps its open connection and the cluster's changes", async (role, at) => {
   const daemon = daemons[at]!;
   await held.expectAlive();
-  await upgrade(at);
+  await pair.upgrade(at);
   await daemon.must("network", "create", "later");
   await expectWorking(`during-${role}`);
   expect(await rollBack(at)).toMatchObject({ code: 1, stderr: expect.stringContaining("stop it first") });
@@ -66,14 +48,13 @@ it.each([
   await daemon.sigterm();
   const { code, stdout } = await rollBack(at);
   expect([code, stdout.split("\n").filter((line) => line.startsWith("  "))]).toEqual([0, ["  network later is removed"]]);
-  programs[at] = RELEASED;
-  await daemon.start();
+  await pair.startRelease(at);
   await expectWorking(`after-${role}`);
   expect((await networksOn(at)).filter((name) => ["later", `during-${role}`].includes(name))).toEqual([`during-${role}`]);
 });
 
 it("no host goes back once both are upgraded", async () => {
-  for (const at of [MANAGER, WORKER]) await upgrade(at);
+  for (const at of [MANAGER, WORKER]) await pair.upgrade(at);
   await eventually("the upgrade is finished", () => daemons[MANAGER]!.log.includes("the cluster's upgrade is finished"));
   await expectWorking("after-both");
   for (const [at, daemon] of daemons.entries()) {

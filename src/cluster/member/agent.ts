@@ -149,7 +149,10 @@ export class Agent {
     this.#link = manager?.linkFor(membership.self.id) ?? null;
     this.session = manager === null ? this.#newSession() : null;
     this.#description = new Description({
-      ...{ facts: () => this.#facts, call: this.call, session: this.session, log: options.log },
+      facts: () => this.#facts,
+      call: this.call,
+      session: this.session,
+      log: options.log,
     });
     this.locating = Locating.of(options, {
       ...{ replica, session: this.session, identity: this.identity },

@@ -5,7 +5,7 @@ import { WeftError } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { changeOf, type Machine, storedMachine, updated } from "../../base/machine.ts";
 import { readBy } from "../../records/read.ts";
-import { CLUSTER_SELF_KEY as SELF_KEY } from "../../store/keys.ts";
+import { CLUSTER_SECRETS_KEY as SECRETS_KEY, CLUSTER_SELF_KEY as SELF_KEY } from "../../store/keys.ts";
 import type { Json, Put, Store } from "../../store/store.ts";
 import type { RandomBytes } from "../random-id.ts";
 import { hostLocation } from "../rows.ts";
@@ -70,7 +70,6 @@ export interface Membership {
 
 const START_BYTES = 8;
 const STARTS_KEPT = 20;
-const SECRETS_KEY = "secret/cluster";
 
 /** Null: this host isn't in a cluster. */
 export async function readMembership(store: Store): Promise<Membership | null> {

@@ -70,7 +70,14 @@ export function managerOptions(
 ): ManagerOptions {
   const managerSecrets = (): ManagerSecrets => ({ authorityKey: authority().key });
   return {
-    ...{ store: partOf(store, ROWS), clock, timers, randomBytes, log, managerSecrets, hashSecret, version },
+    store: partOf(store, ROWS),
+    clock,
+    timers,
+    randomBytes,
+    log,
+    managerSecrets,
+    hashSecret,
+    version,
     ownAuthority: () => authority().certificate,
     issue: async (publicKey, node, role) => {
       const certificate = issueCertificate(authority(), { publicKey, node, isManager: role === "manager" });

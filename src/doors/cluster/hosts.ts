@@ -41,7 +41,12 @@ export function clusterHosts(nodes: readonly NodeView[], caddy: string | undefin
 }
 
 export const loneHost = (name: string, caddy: string | undefined): DoorHostView => ({
-  ...{ name, caddy, isSelf: true, isDown: false, isManager: true, mayBeDoor: true },
+  name,
+  caddy,
+  isSelf: true,
+  isDown: false,
+  isManager: true,
+  mayBeDoor: true,
   /** Only read for messages, because listing the interfaces takes long if there are many. */
   get addresses() {
     const all = Object.entries(networkInterfaces()).filter(([link]) => !/^(weft|wf|br-|docker|veth)/.test(link));

@@ -897,6 +897,7 @@ describe("usage", () => {
     { argv: ["help", "nosuch"], code: 2, says: "unknown command 'nosuch'" },
     { argv: ["daemon", "-y"], code: 2, says: "-y only works with --purge" },
     { argv: ["daemon", "--rollback", "--replace"], code: 2, says: "--rollback can't be combined with" },
+    { argv: ["daemon", "--rollback", "--settings"], code: 2, says: "--rollback can't be combined with" },
     { argv: ["daemon", "--rollback"], code: 1, says: "the rollback has been cancelled" },
     { argv: ["daemon", "--rollback", "-y"], code: 0, says: "are lost:\n  network lab is removed\nThe state is restored" },
     { argv: ["sandbox", "rm", "nosuch"], code: 1, says: "sandbox nosuch not found" },

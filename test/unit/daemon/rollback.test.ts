@@ -1,9 +1,9 @@
 // `weft daemon --rollback` on stores' files. test/e2e/way-back.test.ts starts the previous release on its result.
 // @needs bundle
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { checkFormat, rollBack } from "../../../src/daemon/rollback.ts";
+import { checkFormat, requireState, rollBack } from "../../../src/daemon/rollback.ts";
 import { openLmdbStore, STORE_FILE } from "../../../src/store/lmdb.ts";
 import { copyPathOf } from "../../../src/store/lmdb-copy.ts";
 import type { Json } from "../../../src/store/store.ts";
@@ -134,4 +134,13 @@ it.each([
   expect(lines).toEqual([]);
   expect(await checkFormat(folder, 1, (line) => lines.push(line))).toBe(75);
   expect(lines.join("\n")).toContain(advice);
+});
+
+it("refuses a folder without a state, but restores the copy of a store that was moved away", async () => {
+  expect(() => requireState(temporaryFolder())).toThrow("name its directory with --state-dir");
+  const { folder, path } = await upgraded({ a: 1 });
+  rmSync(path);
+  requireState(folder);
+  await lossesOf(folder);
+  expect(await readStoreFile(path)).toEqual({ format: 1, entries: BEFORE });
 });
