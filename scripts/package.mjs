@@ -98,10 +98,16 @@ export function depends(build) {
   return `libc6 (>= 2.${libc}), libgcc-s1, libstdc++6 (>= 11), libnftables1`;
 }
 
+/** Asks another process, because benchmarks load this file without the sources, and tests load it where later imports fail. */
+async function storeFormat() {
+  const program = "console.log(String(require(process.argv[1]).FORMAT))";
+  return Number(await run([process.execPath, "--no-warnings", "--eval", program, join(ROOT, "src/store/migrations/index.ts")]));
+}
+
 const APT_HOOK = "/etc/apt/apt.conf.d/50weft-downgrade";
 
-/** @param {Architecture} architecture @param {number} kilobytes @param {string} needs @param {number} storeFormat */
-const control = (architecture, kilobytes, needs, storeFormat) => `Package: weft
+/** @param {Architecture} architecture @param {number} kilobytes @param {string} needs @param {number} format */
+const control = (architecture, kilobytes, needs, format) => `Package: weft
 Version: ${version}
 Architecture: ${architecture}
 Maintainer: Weft maintainers <maintainers@weft.invalid>
@@ -111,7 +117,7 @@ Installed-Size: ${kilobytes}
 Depends: ${needs}
 Recommends: weft-caddy
 Suggests: bash-completion, passt
-Weft-Store-Format: ${storeFormat}
+Weft-Store-Format: ${format}
 Description: ${description.split(":")[0]}
  Weft provides Docker-style networks for containers, virtual machines and plain
  programs: bridge networks, published ports, DNS, load balancing, and overlays
@@ -212,9 +218,8 @@ export async function makeDeb(tarball, architecture, node, output = OUTPUT, comp
   write(join(root, "usr/share/doc/weft/changelog.gz"), gzipSync(readFileSync(join(ROOT, "CHANGELOG.md")), { level: 9 }));
   await run(["chmod", "-R", "u=rwX,go=rX", root]);
 
-  // The other functions of this file work without the sources.
-  const { FORMAT } = await import("../src/store/migrations/index.ts");
-  write(join(root, "DEBIAN/control"), control(architecture, Math.ceil(sizeOf(root) / 1024), depends(join(installed, "build")), FORMAT));
+  const format = await storeFormat();
+  write(join(root, "DEBIAN/control"), control(architecture, Math.ceil(sizeOf(root) / 1024), depends(join(installed, "build")), format));
   write(join(root, "DEBIAN/conffiles"), `/etc/weft/weft.json\n${APT_HOOK}\n`);
   for (const name of readdirSync(join(PACKAGING, "debian"))) {
     copyFileSync(join(PACKAGING, "debian", name), join(root, "DEBIAN", name));
