@@ -1,18 +1,18 @@
 // The tests of the project "host" create namespaces, TAPs and daemons with real traffic. Each of its files has its own lab
 // (test/support/hosts.ts), which other files don't see. The others run Weft's code in vitest's own processes: "kernel" as root, and "unit"
-// and "unit-ipv6" without privileges (scripts/tests/confinement.mjs), as are those of test/portable. More files run at a time than two
+// and "unit-ipv6" without privileges (test/runner/confinement.ts), as are those of test/portable. More files run at a time than two
 // cores could, because tests also wait, and host tests most of all. `--no-file-parallelism` runs one.
 import { readFileSync } from "node:fs";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
-import { CONFINED, confinement } from "./scripts/tests/confinement.mjs";
-import { testFiles } from "./scripts/tests/imports.mjs";
-import { projectOf } from "./scripts/tests/needs.mjs";
+import { CONFINED, confinement } from "./test/runner/confinement.ts";
+import { testFiles } from "./test/runner/imports.ts";
+import { projectOf } from "./test/runner/needs.ts";
 import { COMPILED, compiledSources } from "./test/support/vitest/compiled-sources.ts";
 import { confinedPool } from "./test/support/vitest/confined-pool.ts";
 import { LongestFirst } from "./test/support/vitest/longest-first.ts";
 
 const { WEFT_TEST_FILES, WEFT_TEST_LIST } = process.env;
-/** scripts/tests/run-files.mjs lists the files that this machine can run, and run-job.mjs names one. vitest's arguments choose among them. */
+/** test/runner/run-files.ts lists the files that this machine can run, and run-job.ts names one. vitest's arguments choose among them. */
 const FILES = (WEFT_TEST_LIST === undefined ? WEFT_TEST_FILES : readFileSync(WEFT_TEST_LIST, "utf8"))?.split(" ") ?? testFiles();
 const SETUP = ["environment", "undeclared", "equal-bytes"].map((name) => `test/support/vitest/${name}.ts`);
 /** They create many short-lived objects. */
@@ -44,7 +44,7 @@ const unitProject = (name: string, loopback: { hasIpv6: boolean }): TestProjectI
 export default defineConfig({
   plugins: length === "short" ? [compiledSources(import.meta.dirname)] : [],
   test: {
-    server: { deps: { external: [COMPILED, /\/scripts\/.*\.mjs$/] } },
+    server: { deps: { external: [COMPILED, /\/scripts\/.*\.(ts|mjs)$/] } },
     globalSetup: ["test/global-setup.ts"],
     pool: "forks",
     // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.

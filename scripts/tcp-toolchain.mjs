@@ -6,7 +6,7 @@ import { homedir, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { createInterface } from "node:readline";
 import { makeOnce } from "./make-once.mjs";
-import { onPath } from "./setup.mjs";
+import { onPath } from "./on-path.mjs";
 import { IS_WINDOWS, report, run, StepError, step } from "./steps.mjs";
 
 export const TARGET = "wasm32-unknown-unknown";

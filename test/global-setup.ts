@@ -6,7 +6,7 @@ import { ROOT } from "../src/base/paths.ts";
 export default function setup(): void {
   if (process.env.WEFT_BUILT === "1") return;
   try {
-    execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: ROOT, stdio: "inherit" });
+    execFileSync(process.execPath, ["scripts/build.ts"], { cwd: ROOT, stdio: "inherit" });
   } catch {
     throw new Error("the build failed, see above; WEFT_BUILT=1 runs the tests against the last one that worked");
   }

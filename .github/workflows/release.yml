@@ -30,7 +30,7 @@ jobs:
       - id: pages
         uses: actions/configure-pages@v5
       - run: sudo apt-get update && sudo apt-get install --yes apt-utils
-      - run: node scripts/publish-files.mjs --check --tag "$GITHUB_REF_NAME" --url "$URL"
+      - run: node scripts/publish-files.ts --check --tag "$GITHUB_REF_NAME" --url "$URL"
         env:
           URL: ${{ steps.pages.outputs.base_url }}
           WEFT_SIGNING_KEY: ${{ secrets.WEFT_SIGNING_KEY }}
@@ -111,7 +111,7 @@ jobs:
           name: site
           path: build/site
       - run: sudo apt-get update && sudo apt-get install --yes apt-utils
-      - run: node scripts/publish-files.mjs --tag "$GITHUB_REF_NAME" --url "$URL" --site build/site
+      - run: node scripts/publish-files.ts --tag "$GITHUB_REF_NAME" --url "$URL" --site build/site
         env:
           URL: ${{ needs.check.outputs.url }}
           WEFT_SIGNING_KEY: ${{ secrets.WEFT_SIGNING_KEY }}

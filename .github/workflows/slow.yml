@@ -34,7 +34,7 @@ jobs:
         uses: actions/cache@v4
         with:
           path: build/kubernetes
-          key: kubernetes-${{ env.SCRIPT }}-${{ matrix.shard }}-${{ hashFiles('scripts/kubernetes-node.mjs', 'test/support/kubernetes/**/*.go', 'test/support/kubernetes/go.*', 'test/support/flannel/**') }}
+          key: kubernetes-${{ env.SCRIPT }}-${{ matrix.shard }}-${{ hashFiles('test/support/programs/kubernetes-node.ts', 'test/support/kubernetes/**/*.go', 'test/support/kubernetes/go.*', 'test/support/flannel/**') }}
       - name: Download and build what the tests need
         uses: ./.github/actions/in-debian
         # If something can't be made, the tests that don't need it still run, and the others fail.

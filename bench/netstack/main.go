@@ -1,4 +1,4 @@
-// The counterpart of bench/program.mjs with wireguard-go and its netstack: a WireGuard peer and gVisor's TCP in one unprivileged process.
+// The counterpart of bench/program.ts with wireguard-go and its netstack: a WireGuard peer and gVisor's TCP in one unprivileged process.
 //
 //	netstack server ADDRESS             prints its address when it is ready
 //	netstack client ADDRESS SECONDS     prints its measurements as JSON

@@ -1,4 +1,4 @@
-// The definition of the API, which server and client share. scripts/build-proto.mjs generates the types and the schema from proto/, and
+// The definition of the API, which server and client share. scripts/build-proto.ts generates the types and the schema from proto/, and
 // needs the same options. 64-bit integers are decimal strings, because counters exceed 2^53.
 //
 // A command only needs a few of the hundred messages. Each is prepared when first used, together with the messages it contains, because

@@ -59,7 +59,7 @@ function usesMusl(): boolean {
 
 /**
  * Returns the addon that LMDB_PATH loads. A build has the one for its own system, and the npm tarball also those for others
- * (scripts/lmdb-addons.mjs). `build` is the folder of the bundles.
+ * (scripts/lmdb-addons.ts). `build` is the folder of the bundles.
  */
 export function lmdbAddonPath(
   build: string,

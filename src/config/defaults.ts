@@ -23,7 +23,7 @@ export interface Build {
   readonly time: string;
 }
 
-/** Reads the file that scripts/build.mjs writes. */
+/** Reads the file that scripts/build.ts writes. */
 export function readBuild(): Build {
   const file = join(ROOT, "build", "commit.json");
   return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Build) : { commit: "", time: "" };

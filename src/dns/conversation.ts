@@ -29,7 +29,7 @@ export class Conversation {
       // An answer may take longer if upstream servers are silent.
       if (this.#inFlight === 0) socket.destroy();
     });
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       onData();
       this.#waiting.push(...this.#reader.push(chunk));
       this.#advance();

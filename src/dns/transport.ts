@@ -111,7 +111,7 @@ export async function exchangeTcp(
       socket.on("error", failed);
       socket.on("close", () => failed(new Error(`${address} closed the connection`)));
       const reader = new LengthReader();
-      socket.on("data", (chunk) => {
+      socket.on("data", (chunk: Buffer) => {
         for (const answer of reader.push(chunk)) if (accept(answer)) answered(answer);
       });
       socket.write(lengthFramed(bytes));

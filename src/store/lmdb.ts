@@ -101,7 +101,7 @@ class StoreThread {
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_MB };
     this.#worker = new Worker(STORE_WORKER_PATH, { name: "weft-store", execArgv: [], resourceLimits });
     this.#worker.on("message", (reply: StoreReply) => this.#receive(reply));
-    this.#worker.on("error", (error) => this.#fail(error.message));
+    this.#worker.on("error", (error: Error) => this.#fail(error.message));
     this.#worker.on("exit", () => this.#fail("it ended"));
     this.#worker.unref();
   }

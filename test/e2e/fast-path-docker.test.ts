@@ -2,11 +2,11 @@
 // Starts of containers during an outage are in test/nightly/docker-outage.test.ts.
 import { existsSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { DockerTraffic, type Routes } from "../support/docker/docker-traffic.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { HOST_ADDRESS } from "../support/oracle/machine.ts";
 import { BRIEF_S, TALKER_PORT } from "../support/traffic/talker.ts";
 
 const SOON = { timeout: 20_000, interval: 100 };

@@ -1,4 +1,4 @@
-// The daemon under a memory limit, and what keeps it small. bench/footprint.mjs measures how small.
+// The daemon under a memory limit, and what keeps it small. bench/footprint.ts measures how small.
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Daemon } from "../support/daemon.ts";

@@ -7,7 +7,7 @@ import { ROOT } from "../../src/base/paths.ts";
 
 const NAME = `weft-t${process.pid}-try`;
 const typed = (...argv: readonly string[]) =>
-  spawnSync(process.execPath, [join(ROOT, "scripts/try.mjs"), ...argv], { env: { ...process.env, WEFT_TRY_NAME: NAME }, encoding: "utf8" });
+  spawnSync(process.execPath, [join(ROOT, "scripts/try.ts"), ...argv], { env: { ...process.env, WEFT_TRY_NAME: NAME }, encoding: "utf8" });
 
 afterAll(() => {
   if (existsSync(`/run/${NAME}`)) typed("true");

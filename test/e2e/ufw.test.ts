@@ -2,11 +2,11 @@
 
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { adviceFor, answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls/firewalls.ts";
+import { OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../support/oracle/machine.ts";
 import { BLOCKED, diagnosed } from "../support/status.ts";
 
 const SOON = { timeout: 20_000, interval: 100 };

@@ -1,4 +1,4 @@
-// What `npm test`, the demo and `npm run try` make of machines that allow less than this one (scripts/tests/machine.mjs), or
+// What `npm test`, the demo and `npm run try` make of machines that allow less than this one (test/runner/machine.ts), or
 // that have other settings.
 import { chmodSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,7 +18,7 @@ const examine = (checkout: string, needs: readonly string[] = ["namespaces", "ip
   "node",
   "--input-type=module",
   "--eval",
-  `import { examineMachine } from "${checkout}/scripts/tests/machine.mjs";
+  `import { examineMachine } from "${checkout}/test/runner/machine.ts";
   const { lacks, prefix } = await examineMachine(${JSON.stringify(needs)});
   console.log(JSON.stringify({ lacks: Object.fromEntries(lacks), prefix }));`,
 ];
@@ -50,7 +50,7 @@ it.each([
   expect(lacks).toEqual({ root: expect.stringMatching(reason), namespaces: expect.stringMatching(reason) });
 
   // test/portable/demo.test.ts runs it to its end.
-  const demo = lab.background(host, [...limit, "node", join(ROOT, "scripts/demo.mjs")]);
+  const demo = lab.background(host, [...limit, "node", join(ROOT, "scripts/demo.ts")]);
   const [line] = await demo.until(/^Using portable hosts.*\n/m);
   await demo.end();
   expect(line).toMatch(reason);

@@ -3,7 +3,7 @@
 import { copyFileSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { makeClientTarball } from "../../scripts/package-client.mjs";
+import { makeClientTarball } from "../../scripts/package-client.ts";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { execute, Lab, must } from "../support/hosts.ts";

@@ -6,7 +6,7 @@ import { afterAll, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 
 const NAME = `weft-t${process.pid}-demo`;
-const DEMO = join(ROOT, "scripts/demo.mjs");
+const DEMO = join(ROOT, "scripts/demo.ts");
 
 /** Starts the demo. `said` resolves when it has printed a text, and `ended` with its exit code. */
 function demo(...flags: readonly string[]) {

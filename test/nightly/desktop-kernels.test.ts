@@ -3,12 +3,12 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { OLDEST } from "../../scripts/guest-boot.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { GUARD, guardRules } from "../../src/nat/bridge-guard.ts";
 import { SAMPLE_PLAN } from "../../src/nat/sample-rules.ts";
 import { WEFT } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { OLDEST } from "../support/machines/guest-boot.ts";
 import type { GuestHost } from "../support/machines/guest-host.ts";
 import { oldestHost } from "../support/machines/oldest-host.ts";
 import { SLOW_MS } from "../support/machines/system-guest.ts";

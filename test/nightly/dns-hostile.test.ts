@@ -1,5 +1,5 @@
 // The embedded DNS server with hostile and broken clients and servers: clients by UDP and TCP, and servers outside.
-// @reads bench/dns-client.mjs
+// @reads bench/dns-client.ts
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { getPriority, tmpdir } from "node:os";
@@ -262,7 +262,7 @@ test("the DNS helper has a raised priority, except during a flood", async () => 
   const [pid] = findHelpers(daemon.stateDir);
   const hasNice = (nice: number) => async (): Promise<boolean> => (await dig("+short", "two")) !== "" && getPriority(pid) === nice;
   await eventually("it is raised", hasNice(-10));
-  const flood = lab.background(one, ["timeout", "60", process.execPath, join(ROOT, "bench/dns-client.mjs"), "127.0.0.11", "two", "60"]);
+  const flood = lab.background(one, ["timeout", "60", process.execPath, join(ROOT, "bench/dns-client.ts"), "127.0.0.11", "two", "60"]);
   await eventually("it is the daemon's", hasNice(getPriority(daemon.pid)));
   await flood.end();
   await eventually("it is raised again", hasNice(-10));

@@ -1,11 +1,11 @@
 // The allowlists of Compose's services, with real Dockers: in `driver_opts` with the newest Compose, and as labels with Debian 12's.
 // @needs partner:docker:newest partner:docker:debian12
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { ListedProjects, SERVERS } from "../support/docker/listed-projects.ts";
+import { HOST_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 const DOCKERS = { newest: await unpackPartner("docker", "newest"), debian12: await unpackPartner("docker", "debian12") };

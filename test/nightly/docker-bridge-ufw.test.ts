@@ -1,11 +1,11 @@
 // Under ufw, containers on Weft's networks have what those on Docker's bridge have when Docker changes how it sets its rules: at once,
 // although Docker leaves rules behind, and after a reboot. Only Docker 29 has the nftables backend.
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { fromStatus } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls/firewalls.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../support/oracle/machine.ts";
 
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 240_000 });
 

@@ -1,10 +1,10 @@
 // Converting a project whose bridge a user's firewall rule keeps from a server. Each test continues where the last one ended.
 // @needs partner:docker26:newest
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { projectOn } from "../support/docker/docker-user.ts";
+import { OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 vi.setConfig({ testTimeout: 200_000 });

@@ -2,13 +2,13 @@
 // keep the ports open. Within each group, a test continues where the last one ended.
 // @needs partner:docker26:newest
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { eventually } from "../support/daemon.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { projectOn } from "../support/docker/docker-user.ts";
 import { startFirewalld } from "../support/firewalls/firewalld.ts";
 import { answers, fetches, installUfw, shell } from "../support/firewalls/firewalls.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 300_000 });

@@ -2,11 +2,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Host } from "../support/hosts.ts";
+import { OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { formCluster } from "../support/weft-host.ts";
 
 const SOON = { timeout: 40_000, interval: 300 };

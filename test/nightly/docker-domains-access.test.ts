@@ -5,13 +5,13 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
-import { oauth2Proxy } from "../../scripts/tests/oauth2-proxy.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { BUSYBOX, ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { SITE, selfSigned } from "../support/domains/door-hosts.ts";
 import { must } from "../support/hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { oauth2Proxy } from "../support/programs/oauth2-proxy.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const NGINX = await unpackPartner("nginx", "debian12");

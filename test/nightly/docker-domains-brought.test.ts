@@ -3,10 +3,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import type { OracleLab } from "../../scripts/oracle/world.mjs";
 import { connectMachines } from "../support/containers/engine-hosts.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import type { OracleLab } from "../support/oracle/world.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

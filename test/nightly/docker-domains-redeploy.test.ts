@@ -4,12 +4,12 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { socketIoFolder } from "../../scripts/tests/socket-io.mjs";
 import { peerAddress } from "../support/containers/engine-hosts.ts";
 import { ComposeProject } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { countedService, requestLog } from "../support/domains/counted-project.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { socketIoFolder } from "../support/programs/socket-io.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const SOCKET_IO = await socketIoFolder();

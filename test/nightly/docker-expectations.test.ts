@@ -1,9 +1,9 @@
 // What moby's own network tests expect of the bridge, and Compose's don't reach. Docker's bridge is the control.
 // @needs partner:docker:newest
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { BUSYBOX } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 300_000 });

@@ -2,12 +2,12 @@
 
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { startFirewalld } from "../support/firewalls/firewalld.ts";
 import { answers, fetches, serveOutside, shell } from "../support/firewalls/firewalls.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { BLOCKED, diagnosed } from "../support/status.ts";
 
 const SOON = { timeout: 30_000, interval: 300 };

@@ -1,9 +1,9 @@
 // Containers behind the host's firewall have what they would have on Docker's bridge, which runs beside them, and no more.
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { adviceFor, answers, fetches, installUfw, serveOutside, shell } from "../support/firewalls/firewalls.ts";
+import { OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../support/oracle/machine.ts";
 
 /** The kernel doesn't report changes of legacy tables, so Weft needs up to ten seconds there. */
 const SOON = { timeout: 40_000, interval: 300 };

@@ -1,10 +1,10 @@
 // Another project calls the published port of a VPN container, which only routes its own subnet and the LAN past its tunnel. Docker's
 // bridge is the control. publish-masquerade.test.ts has the allowlists and policies.
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import type { Case } from "../support/differential/corpus.ts";
 import { keyOf, NOTHING, observe } from "../support/differential/observe.ts";
 import { Site } from "../support/differential/site.ts";
+import { OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 
 vi.setConfig({ testTimeout: 200_000, hookTimeout: 300_000 });
 

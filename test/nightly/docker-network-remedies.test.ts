@@ -4,11 +4,11 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { option, type Step, spell } from "../../src/base/phrase.ts";
 import { expectRemedy, fromStatus, pasted, type Shown } from "../support/diagnostics.ts";
 import { serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { succeeded } from "../support/weft-host.ts";
 

@@ -3,12 +3,12 @@
 
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, type ExpectStatic, it, vi } from "vitest";
-import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { eventually } from "../support/daemon.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { crash, failedStarts, followAdvice, running, SOON } from "../support/docker/docker-outage.ts";
+import { HOST_ADDRESS } from "../support/oracle/machine.ts";
 import { warningsOn } from "../support/status.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 300_000 });

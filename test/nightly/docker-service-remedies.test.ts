@@ -4,11 +4,11 @@
 
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { HOST_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import type { Code } from "../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, fromStatus, pasted, type Shown } from "../support/diagnostics.ts";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { HOST_ADDRESS6 } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");

@@ -2,9 +2,9 @@
 // @needs partner:docker:newest
 
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { diagnosed } from "../support/status.ts";
 

@@ -1,8 +1,8 @@
 // A real dockerd that needs seconds to create docker_gwbridge, as it does on a small or busy host.
 // @needs partner:docker:newest
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
+import { HOST_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 const DOCKER = await unpackPartner("docker", "newest");

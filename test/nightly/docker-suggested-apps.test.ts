@@ -5,11 +5,11 @@
 
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { stringify } from "yaml";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { pull } from "../support/apps/images.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { ListedProjects } from "../support/docker/listed-projects.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { NEW_ADDRESS, startInternet, VOLUMES } from "../support/policies/internet.ts";
 import { diagnosedIn } from "../support/status.ts";

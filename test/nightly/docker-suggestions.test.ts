@@ -4,12 +4,12 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
-import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { historyPath, writeHistory } from "../../src/history/file.ts";
 import { History } from "../../src/history/history.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { ListedProjects } from "../support/docker/listed-projects.ts";
 import { call, visit } from "../support/map/sightings.ts";
+import { HOST_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 const DOCKERS = { newest: await unpackPartner("docker", "newest"), debian12: await unpackPartner("docker", "debian12") };

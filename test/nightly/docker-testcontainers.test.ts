@@ -3,11 +3,11 @@
 import { copyFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { testcontainersFolder } from "../../scripts/tests/api-clients.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Lab } from "../support/hosts.ts";
 import { installClient } from "../support/packages/client-package.ts";
+import { testcontainersFolder } from "../support/programs/api-clients.ts";
 
 const lab = new Lab();
 let world: DockerHosts | undefined;

@@ -4,11 +4,11 @@
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { adviceFor, answers, fetches, installUfw, shell } from "../support/firewalls/firewalls.ts";
 import { UFW_DOCKER, ufwDockerBlock } from "../support/firewalls/ufw-docker.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { BLOCKED, diagnosed } from "../support/status.ts";
 

@@ -1,11 +1,11 @@
 // A worker's containers on a cluster network start with addresses that it has kept: without a manager, and while it is drained. Docker tries
 // only once, so Weft names those for which it had no address, and starts the ones that waited for a manager when it is back.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import type { OracleLab } from "../../scripts/oracle/world.mjs";
 import { connectMachines } from "../support/containers/engine-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { crash, failedStarts, followAdvice, running, SOON } from "../support/docker/docker-outage.ts";
+import type { OracleLab } from "../support/oracle/world.ts";
 import { formCluster } from "../support/weft-host.ts";
 
 const LONG = { timeout: 300_000 };

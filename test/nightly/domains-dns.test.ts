@@ -7,12 +7,12 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { acmeProgram } from "../../scripts/tests/go-programs.mjs";
 import { bracketed, isIpv6 } from "../../src/net/text.ts";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { DoorHosts, domainRow, serving, startMember, visitorAddress } from "../support/domains/door-hosts.ts";
 import { type Background, Lab, must, type Outcome } from "../support/hosts.ts";
 import { unpackPartner, withPartner } from "../support/packages/partners.ts";
+import { acmeProgram } from "../support/programs/go-programs.ts";
 import { addressOf, hostOnLink, init, onLink } from "../support/topologies/cluster-hosts.ts";
 import { wording } from "../support/wording.ts";
 

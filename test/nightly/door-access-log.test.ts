@@ -3,14 +3,14 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { debianArchitecture } from "../../scripts/package.mjs";
-import { caddyFor } from "../../scripts/release/caddy.mjs";
-import { debianPackages } from "../../scripts/setup.mjs";
-import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
+import { debianArchitecture } from "../../scripts/package.ts";
+import { caddyFor } from "../../scripts/release/caddy.ts";
+import { debianPackages } from "../../scripts/setup.ts";
 import { startMember } from "../support/domains/door-hosts.ts";
 import { type OneDoor, oneDoor, VISITOR } from "../support/domains/one-door.ts";
 import { Lab, must } from "../support/hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { oldestCaddy } from "../support/programs/go-programs.ts";
 
 const SITE = "https://app.example.org";
 const ANNA = ["-u", "anna:secret-password"];

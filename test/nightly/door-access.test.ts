@@ -2,9 +2,9 @@
 // @needs oldest-caddy partner:door:newest
 import { join } from "node:path";
 import { describe } from "vitest";
-import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
 import { testAccess } from "../support/domains/door-access.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { oldestCaddy } from "../support/programs/go-programs.ts";
 
 const oldest = await oldestCaddy();
 

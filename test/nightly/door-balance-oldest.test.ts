@@ -1,7 +1,8 @@
 // Balancing and holding of requests, with the oldest Caddy that Weft accepts.
 // @needs oldest-caddy
-import { oldestCaddy } from "../../scripts/tests/go-programs.mjs";
+
 import { testBalance } from "../support/domains/door-balance.ts";
+import { oldestCaddy } from "../support/programs/go-programs.ts";
 
 const caddy = await oldestCaddy();
 

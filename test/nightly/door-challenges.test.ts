@@ -4,10 +4,10 @@
 import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { acmeProgram, oldestCaddy } from "../../scripts/tests/go-programs.mjs";
 import type { Daemon } from "../support/daemon.ts";
 import { DoorHosts, domainRow, serving, startMember } from "../support/domains/door-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { acmeProgram, oldestCaddy } from "../support/programs/go-programs.ts";
 import { addressOf, join as joinCluster } from "../support/topologies/cluster-hosts.ts";
 
 const [caddy, acme] = [await oldestCaddy(), await acmeProgram()];

@@ -3,8 +3,8 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { debianArchitecture } from "../../scripts/package.mjs";
-import { caddyFor } from "../../scripts/release/caddy.mjs";
+import { debianArchitecture } from "../../scripts/package.ts";
+import { caddyFor } from "../../scripts/release/caddy.ts";
 import { DOOR_UID } from "../../src/config/defaults.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { startMember } from "../support/domains/door-hosts.ts";

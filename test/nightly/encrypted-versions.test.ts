@@ -3,13 +3,13 @@
 
 import { randomBytes } from "node:crypto";
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from "vitest";
-import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { openedBySeed, sealedIn } from "../support/encryption/key-search.ts";
 import { keyDiagnostics, secrecyOf } from "../support/encryption/pair-state.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
+import { LATEST_RELEASE } from "../support/packages/releases.ts";
 import { addressOf, clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 import { answeredAfter, inhabit, type Member, NETWORK } from "../support/topologies/roaming-pairs.ts";
 import { PYTHON } from "../support/topologies/routed-host.ts";

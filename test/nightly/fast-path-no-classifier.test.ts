@@ -1,8 +1,8 @@
 // A kernel that has BPF, but not the module that attaches programs to interfaces.
 // @needs kernel
 import { afterAll, expect, test } from "vitest";
-import { OLDEST } from "../../scripts/guest-boot.mjs";
 import { Lab } from "../support/hosts.ts";
+import { OLDEST } from "../support/machines/guest-boot.ts";
 import { oldestHost } from "../support/machines/oldest-host.ts";
 import { SLOW_MS } from "../support/machines/system-guest.ts";
 

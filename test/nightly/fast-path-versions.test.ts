@@ -1,10 +1,10 @@
 // The fast path between a host of the latest release and one of this version. Both are upgraded while their sandboxes keep their veths.
 // @needs release:latest
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
 import { Daemon, eventually, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
+import { LATEST_RELEASE } from "../support/packages/releases.ts";
 import { addressOf, hostOnLink, init } from "../support/topologies/cluster-hosts.ts";
 import { byKernel } from "../support/traffic/arrivals.ts";
 import { servers, transfer } from "../support/traffic/traffic.ts";

@@ -4,11 +4,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { HOST_ADDRESS, HOST_ADDRESS6 } from "../../scripts/oracle/machine.mjs";
 import { eventually } from "../support/daemon.ts";
 import { BUSYBOX, ComposeProject, serverImage } from "../support/docker/compose-project.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { DockerLaptop, type Running } from "../support/docker/docker-laptop.ts";
+import { HOST_ADDRESS, HOST_ADDRESS6 } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { APP } from "../support/remote/forwarding.ts";
 import { wording } from "../support/wording.ts";

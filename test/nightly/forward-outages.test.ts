@@ -3,11 +3,11 @@
 import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
-import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
 import { Daemon } from "../support/daemon.ts";
 import { type Background, Lab, must } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
 import { withPartner } from "../support/packages/partners.ts";
+import { LATEST_RELEASE } from "../support/packages/releases.ts";
 import { curl, forward, grant, runApp, runEcho, sessions, startApp } from "../support/remote/forwarding.ts";
 import { PASSWORD, SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 

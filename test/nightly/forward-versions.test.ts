@@ -1,10 +1,10 @@
 // `weft forward` on a laptop with the latest release, against a host of this version.
 // @needs release:latest
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { LATEST_RELEASE } from "../../scripts/tests/releases.mjs";
 import { Daemon } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
 import { earlierWeft } from "../support/packages/earlier.ts";
+import { LATEST_RELEASE } from "../support/packages/releases.ts";
 import { addressOfSandbox, curl, forward, grant, runApp, startApp } from "../support/remote/forwarding.ts";
 import { SshLaptop, SshServer } from "../support/remote/ssh-hosts.ts";
 

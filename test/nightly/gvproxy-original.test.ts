@@ -1,11 +1,11 @@
 // `weft gvproxy` against gvproxy itself: the same flags, requests and machine, and what both answer.
 // @needs gvproxy
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { gvproxy } from "../../scripts/gvproxy.mjs";
 import { Lab } from "../support/hosts.ts";
 import { Gvproxy, type Program } from "../support/machines/gvproxy.ts";
 import { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses } from "../support/machines/machines.ts";
+import { gvproxy } from "../support/programs/gvproxy.ts";
 import { User } from "../support/rootless.ts";
 
 const EXPOSE = "/services/forwarder/expose";

@@ -17,9 +17,9 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
-import { makeTarball } from "../../scripts/package.mjs";
-import { lmdbAddons } from "../../scripts/release/inputs.mjs";
-import { programOnPath } from "../../scripts/setup.mjs";
+import { programOnPath } from "../../scripts/on-path.mjs";
+import { makeTarball } from "../../scripts/package.ts";
+import { lmdbAddons } from "../../scripts/release/inputs.ts";
 import { run } from "../../scripts/steps.mjs";
 import { lmdbAddonPath, ROOT } from "../../src/base/paths.ts";
 import { VERSION } from "../../src/config/defaults.ts";

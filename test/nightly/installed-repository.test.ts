@@ -4,7 +4,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { debianArchitecture } from "../../scripts/package.mjs";
+import { debianArchitecture } from "../../scripts/package.ts";
 import { Lab } from "../support/hosts.ts";
 import { codeOf } from "../support/manual/pages.ts";
 import { tamper } from "../support/packages/publishing.ts";

@@ -2,9 +2,9 @@
 // @needs tcp
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { makeTarball } from "../../scripts/package.mjs";
-import { makeClientTarball } from "../../scripts/package-client.mjs";
-import { lmdbAddons } from "../../scripts/release/inputs.mjs";
+import { makeTarball } from "../../scripts/package.ts";
+import { makeClientTarball } from "../../scripts/package-client.ts";
+import { lmdbAddons } from "../../scripts/release/inputs.ts";
 import { VERSION } from "../../src/config/defaults.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { Lab } from "../support/hosts.ts";
@@ -70,8 +70,8 @@ describe.each([
     await windows.must([...weft, "network", "create", "--internal", "lab"], options);
     expect(await windows.must([...weft, "network", "ls"], options)).toContain("lab");
 
-    windows.write(`${options.cwd}\\program.mjs`, LIBRARY_PROGRAM);
-    expect(await windows.must([...node, "program.mjs"], options)).toContain("kept");
+    windows.write(`${options.cwd}\\program.ts`, LIBRARY_PROGRAM);
+    expect(await windows.must([...node, "program.ts"], options)).toContain("kept");
   });
 
   it("installs weft-cli, whose command runs", async () => {

@@ -2,10 +2,10 @@
 // @needs flannel
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
-import { flannel, NODE_PROGRAMS } from "../../scripts/kubernetes-node.mjs";
 import { KubernetesCluster, type KubernetesNode, PODS } from "../support/kubernetes/kubernetes-cluster.ts";
 import { podRanges } from "../support/kubernetes/kubernetes-network.ts";
 import { askFrom, deployment, readyPods } from "../support/kubernetes/kubernetes-pods.ts";
+import { flannel, NODE_PROGRAMS } from "../support/programs/kubernetes-node.ts";
 
 /** Where the kernel's VXLAN devices listen if nobody says anything else. */
 const FLANNEL_PORT = 8472;

@@ -3,7 +3,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { makeTarball, OUTPUT, packImage } from "../../scripts/package.mjs";
+import { makeTarball, OUTPUT, packImage } from "../../scripts/package.ts";
 import { run } from "../../scripts/steps.mjs";
 import { eventually } from "../support/daemon.ts";
 import { KubernetesCluster, PODS } from "../support/kubernetes/kubernetes-cluster.ts";

@@ -1,6 +1,5 @@
 // What Kubernetes does on a node, with a real containerd: pods on an encrypted overlay of two hosts, beside sandboxes and services of Weft.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { programPath } from "../../scripts/oracle/packages.mjs";
 import {
   type ContainerdHost,
   type ContainerdHosts,
@@ -10,6 +9,7 @@ import {
 } from "../support/containers/containerd-hosts.ts";
 import { eventually } from "../support/daemon.ts";
 import type { Outcome } from "../support/hosts.ts";
+import { programPath } from "../support/oracle/packages.ts";
 import { formCluster } from "../support/weft-host.ts";
 
 const CAPABILITIES = { portMappings: true, dns: true, bandwidth: true, "io.kubernetes.cri.pod-annotations": true };

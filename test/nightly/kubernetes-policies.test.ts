@@ -3,10 +3,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { AGNHOST, CONFORMANCE, conformancePrograms } from "../../scripts/kubernetes-node.mjs";
-import { outcome } from "../../scripts/oracle/machine.mjs";
 import type { KubernetesCluster } from "../support/kubernetes/kubernetes-cluster.ts";
 import { runningCluster } from "../support/kubernetes/kubernetes-network.ts";
+import { outcome } from "../support/oracle/machine.ts";
+import { AGNHOST, CONFORMANCE, conformancePrograms } from "../support/programs/kubernetes-node.ts";
 
 const HOUR_MS = 3_600_000;
 /** One of each kind of rule and of change. `npm run nightly` runs all 47, which takes five times as long. */

@@ -1,9 +1,9 @@
 // A virtual machine on an overlay of a cluster. Its host has an address there, by which the machine leaves, and published ports lead to it.
 // @needs kernel
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { eventually } from "../support/daemon.ts";
 import { Lab } from "../support/hosts.ts";
+import { GUEST_BUSYBOX } from "../support/machines/guest-kernel.ts";
 import type { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses, askForIpv6, bootMachine } from "../support/machines/machines.ts";
 import { type ClusterHosts, joined } from "../support/topologies/cluster-hosts.ts";

@@ -2,9 +2,9 @@
 // way out of the host, and published ports lead to it.
 // @needs kernel
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { type EncryptedHosts, encryptedHosts } from "../support/encryption/encrypted-hosts.ts";
 import { Lab } from "../support/hosts.ts";
+import { GUEST_BUSYBOX } from "../support/machines/guest-kernel.ts";
 import type { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses, askForIpv6, bootMachine } from "../support/machines/machines.ts";
 

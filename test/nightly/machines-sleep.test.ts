@@ -3,9 +3,9 @@
 import { existsSync, symlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { Daemon } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { GUEST_BUSYBOX } from "../support/machines/guest-kernel.ts";
 import type { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses, bootMachine, type MachineDocument } from "../support/machines/machines.ts";
 import { fallenAsleep, membersOf } from "../support/sleep/sleepers.ts";

@@ -4,9 +4,9 @@
 import { chmodSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { GUEST_BUSYBOX } from "../../scripts/guest-kernel.mjs";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { GUEST_BUSYBOX } from "../support/machines/guest-kernel.ts";
 import type { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { askForAddresses, bootMachine, type MachineDocument } from "../support/machines/machines.ts";
 

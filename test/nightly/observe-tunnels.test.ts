@@ -2,11 +2,11 @@
 // @needs partner:docker:newest
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 import { type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { ListedProjects } from "../support/docker/listed-projects.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 
 const DOCKER = await unpackPartner("docker", "newest");

@@ -3,13 +3,13 @@
 
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import type { Row } from "../../src/cli/connections/listing.ts";
 import { eventually } from "../support/daemon.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../support/docker/docker-hosts.ts";
 import { Background } from "../support/hosts.ts";
 import { openMap, startBrowser } from "../support/map/map-browser.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 import { diagnosticsOn } from "../support/status.ts";
 import { wording } from "../support/wording.ts";
 

@@ -2,10 +2,10 @@
 // in it, and the other end of the cable is a namespace.
 // @needs kernel
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { BARE } from "../../scripts/guest-boot.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon, WEFT } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
+import { BARE } from "../support/machines/guest-boot.ts";
 import { KernelGuest } from "../support/machines/kernel-guest.ts";
 import { SLOW_MS } from "../support/machines/system-guest.ts";
 import { servers, TCP_PORT, transfer } from "../support/traffic/traffic.ts";

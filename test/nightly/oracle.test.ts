@@ -1,20 +1,20 @@
-// Docker and Weft do the same things, each in its own machine made of namespaces, and the results are compared (scripts/oracle/areas):
+// Docker and Weft do the same things, each in its own machine made of namespaces, and the results are compared (test/support/oracle/areas):
 // the `network` commands and their JSON, refusals and exit codes, what a container finds inside, DNS answers, published ports, who reaches
 // whom, and the `service` and `node` commands of a cluster of one host. Ids, times, random MAC addresses, "sandbox" for "container", and
-// the remedies behind error messages don't count as differences. All others need an entry in scripts/oracle/differences.mjs.
+// the remedies behind error messages don't count as differences. All others need an entry in test/support/oracle/differences.ts.
 //
 // Docker is Debian's, or with WEFT_TEST_DOCKER=moby the newest engine behind Debian's client. The slow suite runs both.
 // @needs docker
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { AREAS } from "../../scripts/oracle/areas.mjs";
-import { reasonOf, reasonsFor } from "../../scripts/oracle/differences.mjs";
-import { DockerSide } from "../../scripts/oracle/docker.mjs";
-import { buildMoby, engine } from "../../scripts/oracle/engines.mjs";
-import { Machine } from "../../scripts/oracle/machine.mjs";
-import { dockerPackages } from "../../scripts/oracle/packages.mjs";
-import { Pair } from "../../scripts/oracle/pair.mjs";
-import { WeftSide } from "../../scripts/oracle/weft.mjs";
-import { OracleLab } from "../../scripts/oracle/world.mjs";
+import { AREAS } from "../support/oracle/areas.ts";
+import { reasonOf, reasonsFor } from "../support/oracle/differences.ts";
+import { DockerSide } from "../support/oracle/docker.ts";
+import { buildMoby, engine } from "../support/oracle/engines.ts";
+import { Machine } from "../support/oracle/machine.ts";
+import { dockerPackages } from "../support/oracle/packages.ts";
+import { Pair } from "../support/oracle/pair.ts";
+import { WeftSide } from "../support/oracle/weft.ts";
+import { OracleLab } from "../support/oracle/world.ts";
 
 const ENGINE = process.env.WEFT_TEST_DOCKER ?? "debian";
 /** Weft's first pool, so that both sides choose the same subnets. */

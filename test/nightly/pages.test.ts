@@ -4,12 +4,12 @@
 // @needs etcd
 // @reads docs/
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
-import { PROGRAM as ETCD, etcdServer } from "../../scripts/etcd-server.mjs";
 import { Lab } from "../support/hosts.ts";
 import { MANUAL_PAGES } from "../support/manual/documents.ts";
 import { OMISSIONS } from "../support/manual/not-run/all.ts";
 import { blocksOf, expectShown, type PageHost, run, type Step, typed } from "../support/manual/pages.ts";
 import { SETUPS } from "../support/manual/setups/all.ts";
+import { PROGRAM as ETCD, etcdServer } from "../support/programs/etcd-server.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
 

@@ -1,10 +1,10 @@
 // Containers of Debian 12's podman on networks of Weft, by CNI, on one host. podman.test.ts has clusters, netavark and failures.
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { interfacesOf } from "../support/containers/engine-hosts.ts";
 import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/containers/podman-hosts.ts";
 import { list, WEFT } from "../support/containers/podman-steps.ts";
 import { eventually } from "../support/daemon.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../support/oracle/machine.ts";
 
 let world: PodmanHosts;
 let host: PodmanHost;

@@ -3,11 +3,11 @@
 
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { type PodmanHost, type PodmanHosts, podmanHosts } from "../support/containers/podman-hosts.ts";
 import { list, WEFT } from "../support/containers/podman-steps.ts";
 import { eventually } from "../support/daemon.ts";
 import { expectRemedy, fromStatus } from "../support/diagnostics.ts";
+import { HOST_ADDRESS } from "../support/oracle/machine.ts";
 import { EDITION, unpackPartner } from "../support/packages/partners.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin");

@@ -2,11 +2,11 @@
 
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { HOST_ADDRESS } from "../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { killServed } from "../support/containers/engine-hosts.ts";
 import { type PodmanHost, type PodmanHosts, podmanHosts, ROOTFS } from "../support/containers/podman-hosts.ts";
 import { list, WEFT } from "../support/containers/podman-steps.ts";
+import { HOST_ADDRESS } from "../support/oracle/machine.ts";
 import { EDITION } from "../support/packages/partners.ts";
 import { diagnosed, SLEEP_TROUBLE } from "../support/status.ts";
 

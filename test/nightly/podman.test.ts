@@ -1,9 +1,9 @@
 // @needs cnitool
 import { expect, it } from "vitest";
-import { cniTool } from "../../scripts/tests/go-programs.mjs";
 import { list, podmanSteps, WEFT } from "../support/containers/podman-steps.ts";
 import { exposureOf, ONE_TAP } from "../support/fast-path/net-admin.ts";
 import { EDITION } from "../support/packages/partners.ts";
+import { cniTool } from "../support/programs/go-programs.ts";
 
 const edition = EDITION ?? "debian12";
 const hosts = podmanSteps(edition);

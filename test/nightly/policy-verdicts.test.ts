@@ -4,9 +4,9 @@
 import { execFileSync } from "node:child_process";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { policyOracle } from "../../scripts/tests/go-programs.mjs";
 import { clusterPolicyCase, clusterWorldOf } from "../support/policies/cluster-policy-cases.ts";
 import { decided, forwarded, type PolicyCase, policyCase, worldOf } from "../support/policies/policy-cases.ts";
+import { policyOracle } from "../support/programs/go-programs.ts";
 
 const PROGRAM = await policyOracle();
 const RECORDED = 25;

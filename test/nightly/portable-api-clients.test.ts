@@ -4,11 +4,11 @@ import { readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { run } from "../../scripts/steps.mjs";
-import { pythonGrpcFolder } from "../../scripts/tests/api-clients.mjs";
-import { grpcurlFolder } from "../../scripts/tests/go-programs.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { PortableDaemon } from "../support/portable/portable-daemon.ts";
+import { pythonGrpcFolder } from "../support/programs/api-clients.ts";
+import { grpcurlFolder } from "../support/programs/go-programs.ts";
 
 const EXAMPLES = join(ROOT, "examples/api");
 const daemon = new PortableDaemon("a");

@@ -6,13 +6,13 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { programClientsFolder } from "../../scripts/tests/program-clients.mjs";
-import { sshServer } from "../../scripts/tests/ssh-server.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { POSTGRES } from "../support/apps/server-images.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { type Host, Lab, must } from "../support/hosts.ts";
 import { withPartner } from "../support/packages/partners.ts";
+import { programClientsFolder } from "../support/programs/program-clients.ts";
+import { sshServer } from "../support/programs/ssh-server.ts";
 
 const PAGE = readFileSync(join(ROOT, "docs/program-clients.md"), "utf8");
 const LINES = new Map([...PAGE.matchAll(/^\| (.+?) \| `(.+)` \|$/gm)].map(([, client, line]) => [client!, line!]));

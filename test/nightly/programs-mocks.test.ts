@@ -6,9 +6,9 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, it } from "vitest";
-import { mockingTools } from "../../scripts/tests/mocking-tools.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { temporaryFolder } from "../support/folders.ts";
+import { mockingTools } from "../support/programs/mocking-tools.ts";
 
 const TOOLS = await mockingTools();
 const FIXTURES = join(ROOT, "test/fixtures/app-globals");

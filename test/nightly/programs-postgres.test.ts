@@ -6,8 +6,8 @@
 import { cpSync, mkdirSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { makeTarball } from "../../scripts/package.mjs";
-import { lmdbAddons } from "../../scripts/release/inputs.mjs";
+import { makeTarball } from "../../scripts/package.ts";
+import { lmdbAddons } from "../../scripts/release/inputs.ts";
 import { run } from "../../scripts/steps.mjs";
 import { pull } from "../support/apps/images.ts";
 import { eventually } from "../support/daemon.ts";

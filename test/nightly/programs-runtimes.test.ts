@@ -1,8 +1,8 @@
 // Under Bun and Deno, a program's HTTP clients use its networks, or can't be had.
 // @needs other-runtimes
 import { expect, it } from "vitest";
-import { otherRuntimes } from "../../scripts/tests/runtimes.mjs";
 import { CONFINED, FETCHED, REFUSED, tryToEscape } from "../support/portable/escape.ts";
+import { otherRuntimes } from "../support/programs/runtimes.ts";
 
 const RUNTIMES = await otherRuntimes();
 

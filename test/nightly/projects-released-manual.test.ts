@@ -3,9 +3,9 @@
 
 import { execFileSync } from "node:child_process";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { LATEST_RELEASE, requireCommit } from "../../scripts/tests/releases.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import { Lab } from "../support/hosts.ts";
+import { LATEST_RELEASE, requireCommit } from "../support/packages/releases.ts";
 import { warningsOn } from "../support/status.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";

@@ -1,4 +1,4 @@
-// What a tag publishes (scripts/publish-files.mjs), judged by apt and gpgv. The packages are empty, and nothing is installed:
+// What a tag publishes (scripts/publish-files.ts), judged by apt and gpgv. The packages are empty, and nothing is installed:
 // test/nightly/installed-repository.test.ts does that. Each test continues where the last one ended.
 import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";

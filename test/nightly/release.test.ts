@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { CADDY_VERSION } from "../../scripts/release/caddy.mjs";
+import { CADDY_VERSION } from "../../scripts/release/caddy.ts";
 import { ROOT } from "../../src/base/paths.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
 import { releaseOf, VERSION } from "../support/packages/release.ts";

@@ -1,5 +1,5 @@
-// scripts/site.mjs as a maintainer runs it, on a small manual: its options, its errors, and what it does to the output folder.
-// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md scripts/oracle/differences.md
+// scripts/site.ts as a maintainer runs it, on a small manual: its options, its errors, and what it does to the output folder.
+// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md test/support/oracle/differences.md
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { parseOptions } from "../../scripts/site/options.mjs";
-import { writeOutput } from "../../scripts/site/output.mjs";
+import { parseOptions } from "../../scripts/site/options.ts";
+import { writeOutput } from "../../scripts/site/output.ts";
 import { ROOT } from "../../src/base/paths.ts";
 import { runSite, smallCheckout, writeFiles } from "../support/manual/manual-site.ts";
 
@@ -52,7 +52,7 @@ describe("without addresses", () => {
   beforeAll(async () => {
     const root = await checkout();
     out = join(root, "build/site");
-    const server = spawn(process.execPath, ["scripts/site.mjs", "--serve", "--port", "0"], {
+    const server = spawn(process.execPath, ["scripts/site.ts", "--serve", "--port", "0"], {
       cwd: root,
       stdio: ["ignore", "pipe", "inherit"],
     });

@@ -1,5 +1,5 @@
-// The site that scripts/site.mjs makes of the manual, in Chromium. test/nightly/site.test.ts repeats the slow checks for every page.
-// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md scripts/oracle/differences.md
+// The site that scripts/site.ts makes of the manual, in Chromium. test/nightly/site.test.ts repeats the slow checks for every page.
+// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md test/support/oracle/differences.md
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";

@@ -1,5 +1,5 @@
 // Every page of the site in Chromium. The gate does this for a few (test/nightly/site-pages.test.ts).
-// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md scripts/oracle/differences.md
+// @reads README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/ bench/README.md test/support/oracle/differences.md
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { DESKTOP, overflowPx, PHONE, type ShownSite, showSite, violationsOf } from "../support/manual/manual-site.ts";
 

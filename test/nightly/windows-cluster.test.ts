@@ -4,13 +4,13 @@
 import { chmodSync, chownSync, cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { programClientsFolder } from "../../scripts/tests/program-clients.mjs";
 import { POSTGRES } from "../support/apps/server-images.ts";
 import type { Daemon } from "../support/daemon.ts";
 import { temporaryFolder } from "../support/folders.ts";
 import { Lab } from "../support/hosts.ts";
 import { codeOf } from "../support/manual/pages.ts";
 import { withPartner } from "../support/packages/partners.ts";
+import { programClientsFolder } from "../support/programs/program-clients.ts";
 import { addressOf, clusterHosts, init } from "../support/topologies/cluster-hosts.ts";
 import { Laptop } from "../support/topologies/laptops.ts";
 import { unpackWeft, WEFT } from "../support/windows/unpacked-weft.ts";

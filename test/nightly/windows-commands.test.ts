@@ -3,7 +3,7 @@
 // @reads README.md test/portable/
 import { existsSync, readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { ON_WINDOWS } from "../../scripts/tests/on-windows.mjs";
+import { ON_WINDOWS } from "../runner/on-windows.ts";
 import { Lab } from "../support/hosts.ts";
 import { CHECKOUT, copyCheckout, copyTcpModule } from "../support/windows/checkout.ts";
 import { WindowsMachine } from "../support/windows/windows-machine.ts";

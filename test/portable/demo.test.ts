@@ -25,7 +25,7 @@ it("shows names, a service, encryption, a refusal and the manager's death, and t
   // Without a display, the map only prints its address.
   const env = { PATH: process.env.PATH, HOME: folder, TMPDIR: folder, NO_COLOR: "1" };
   // The test's own build is there, and another one mustn't start beside other tests.
-  const script = `import { runPortableDemo } from ${JSON.stringify(join(ROOT, "scripts/demo/portable.mjs"))}; await runPortableDemo({ map: true });`;
+  const script = `import { runPortableDemo } from ${JSON.stringify(join(ROOT, "scripts/demo/portable.ts"))}; await runPortableDemo({ map: true });`;
   const demo = spawn(process.execPath, ["--input-type=module", "--eval", script], { env });
   onTestFinished(() => void demo.kill());
   let output = "";

@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "nod
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Guest } from "../../scripts/demo/guest.mjs";
+import { Guest } from "../../scripts/demo/guest.ts";
 import { ROOT } from "../../src/base/paths.ts";
 import { PORTABLE_MARK } from "../../src/daemon/state-dir.ts";
 import { startHost } from "../../src/portable/library.ts";

@@ -9,7 +9,7 @@ import { Stage } from "../support/stories/stage.ts";
 
 const RUNS = Math.min(Number(process.env.WEFT_PROPERTY_RUNS ?? sampleRuns(5)), 2000);
 const TIMEOUT_MS = 60_000 + 5000 * RUNS;
-/** The same stories in each quick run (scripts/tests/jobs.mjs). */
+/** The same stories in each quick run (test/runner/jobs.ts). */
 const SEED = Number(process.env.WEFT_FUZZ_SEED ?? 1);
 
 it.each(DIRECTED_STORIES)("declarations follow $name", ({ roles, tell }) => Stage.play(roles, tell));

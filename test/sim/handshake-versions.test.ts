@@ -6,11 +6,11 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { makeOnce } from "../../scripts/make-once.mjs";
-import { LATEST_RELEASE, requireCommit } from "../../scripts/tests/releases.mjs";
 import { ROOT } from "../../src/base/paths.ts";
 import type { PeerAbility } from "../../src/keys/key-service.ts";
 import { Keys } from "../../src/keys/service.ts";
 import { FIRST_FORMAT, migrateHost } from "../../src/store/migrations/index.ts";
+import { LATEST_RELEASE, requireCommit } from "../support/packages/releases.ts";
 import { sample } from "../support/sample.ts";
 import { Cluster, KEEPS, type Member, SHIFTS } from "../support/sim/relay-cluster.ts";
 

@@ -7,7 +7,7 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { RESET_SYSCTLS } from "../../scripts/default-sysctls.mjs";
+import { RESET_SYSCTLS } from "../../scripts/default-sysctls.ts";
 import { world } from "./worlds/choice.ts";
 
 export interface Outcome {

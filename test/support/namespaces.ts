@@ -1,7 +1,7 @@
 // Network namespaces of a test, which the addon creates and removes. Their names show which run has left them behind.
 // @needs root addon
 import { randomBytes } from "node:crypto";
-import { DEFAULT_SYSCTLS } from "../../scripts/default-sysctls.mjs";
+import { DEFAULT_SYSCTLS } from "../../scripts/default-sysctls.ts";
 import { native } from "../../src/ports/native.ts";
 
 export interface TestNamespaces {

@@ -1,5 +1,5 @@
 // Shortens long lists of seeds or similar cases for the gate and a whole `npm test`. The slow suite runs each file that imports this
-// module with all its cases (scripts/tests/jobs.mjs), and so does `npm test -- FILE`. Cases that guard security aren't sampled.
+// module with all its cases (test/runner/jobs.ts), and so does `npm test -- FILE`. Cases that guard security aren't sampled.
 
 const IS_SHORT = process.env.WEFT_TEST_LENGTH === "short";
 

@@ -125,7 +125,7 @@ export async function whatIsShut(probe: Probe): Promise<Probed> {
   const open = async (address: string): Promise<void> => {
     const server = createServer((socket) => {
       const { remoteAddress = "" } = socket;
-      socket.on("error", () => {}).on("data", (bytes) => hear("TCP", bytes, remoteAddress));
+      socket.on("error", () => {}).on("data", (bytes: Buffer) => hear("TCP", bytes, remoteAddress));
     });
     opened.push(() => server.close());
     server.listen({ host: address, port, ipv6Only: isIpv6(address) });

@@ -1,5 +1,5 @@
 // What the library uses in place of the app's globals, which tests replace with fake timers and network mocks. No source file imports this
-// one: it runs first in the library's bundle, where scripts/bind-globals.mjs binds the names to it. So it covers the bundled packages too.
+// one: it runs first in the library's bundle, where scripts/bind-globals.ts binds the names to it. So it covers the bundled packages too.
 import { createRequire } from "node:module";
 import { pastMocks } from "../io/past-mocks.ts";
 import { timers, withRealTimers } from "./clocks.ts";

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { onPath } from "../../../scripts/setup.mjs";
+import { onPath } from "../../../scripts/on-path.mjs";
 import { ROOT, run, StepError } from "../../../scripts/steps.mjs";
 import { packImage } from "../containers/container-image.ts";
 import { unpackPackages } from "../packages/partners.ts";

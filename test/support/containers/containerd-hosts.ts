@@ -8,13 +8,13 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { kubernetesNode, NODE_PROGRAMS, REFERENCE_PLUGINS } from "../../../scripts/kubernetes-node.mjs";
-import { type Machine, type Outcome, removeGroups } from "../../../scripts/oracle/machine.mjs";
-import { programPath } from "../../../scripts/oracle/packages.mjs";
-import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
+import { type Machine, type Outcome, removeGroups } from "../oracle/machine.ts";
+import { programPath } from "../oracle/packages.ts";
+import { OracleLab } from "../oracle/world.ts";
 import { chosenPartner } from "../packages/partners.ts";
+import { kubernetesNode, NODE_PROGRAMS, REFERENCE_PLUGINS } from "../programs/kubernetes-node.ts";
 import { succeeded } from "../weft-host.ts";
 import { type Image, makeImage } from "./container-image.ts";
 import { addMachines, connectMachines, EngineHost, killServed, peerAddress } from "./engine-hosts.ts";

@@ -1,10 +1,10 @@
 // What hosts with a container engine and a Weft have in common, whichever engine it is. Each is a machine of the oracle
-// (scripts/oracle/machine.mjs). The first is called a and has the addresses 10.80.0.1 and fd80::1 for the second one, b.
+// (test/support/oracle/machine.ts). The first is called a and has the addresses 10.80.0.1 and fd80::1 for the second one, b.
 import { readFileSync } from "node:fs";
-import { Machine, type Outcome } from "../../../scripts/oracle/machine.mjs";
-import type { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { WEFT } from "../daemon.ts";
+import { Machine, type Outcome } from "../oracle/machine.ts";
+import type { OracleLab } from "../oracle/world.ts";
 import { succeeded, WeftHost } from "../weft-host.ts";
 
 /** Adds machines to the lab. They are initially off. */

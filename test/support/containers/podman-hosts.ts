@@ -2,10 +2,10 @@
 // netavark.
 // @needs docker partner:podman partner:podman:debian12
 import { join } from "node:path";
-import type { Outcome } from "../../../scripts/oracle/machine.mjs";
-import { dockerPackages } from "../../../scripts/oracle/packages.mjs";
-import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import type { Outcome } from "../oracle/machine.ts";
+import { dockerPackages } from "../oracle/packages.ts";
+import { OracleLab } from "../oracle/world.ts";
 import { type Edition, unpackPartner } from "../packages/partners.ts";
 import { succeeded } from "../weft-host.ts";
 import { addMachines, connectMachines, EngineHost, peerAddress } from "./engine-hosts.ts";

@@ -1,8 +1,9 @@
 // Runs a case with one driver, and records what a user could notice. Each observation has a key "KIND | WHO | WHAT".
-import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6, type Outcome } from "../../../scripts/oracle/machine.mjs";
+
 import { isIpv6 } from "../../../src/net/text.ts";
 import { eventually } from "../daemon.ts";
 import { ComposeProject } from "../docker/compose-project.ts";
+import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6, type Outcome } from "../oracle/machine.ts";
 import { succeeded } from "../weft-host.ts";
 import { type Case, composeFile, portOf } from "./corpus.ts";
 import { type Container, readScene, type Scene, shortNetwork } from "./scene.ts";

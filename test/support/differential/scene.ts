@@ -1,9 +1,10 @@
 // A running project as Docker describes it. Addresses, ids and chosen ports differ from run to run, so observations name them by their
 // roles, such as "db@back" and "gateway@back/6".
-import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../../scripts/oracle/machine.mjs";
+
 import { canonicalAddress, formatAddress } from "../../../src/net/address.ts";
 import { parsePrefix } from "../../../src/net/prefix.ts";
 import { bareAddress, isIpv6 } from "../../../src/net/text.ts";
+import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../oracle/machine.ts";
 import { FAR, PROJECT, type Site } from "./site.ts";
 
 type Bindings = Readonly<Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>> | null;

@@ -5,10 +5,10 @@
 //   stranger   a container of another project, on a bridge of Docker's, with the published port 7000
 import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../../../scripts/oracle/machine.mjs";
-import { programPath } from "../../../scripts/oracle/packages.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../docker/docker-hosts.ts";
+import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../oracle/machine.ts";
+import { programPath } from "../oracle/packages.ts";
 import { formCluster, succeeded } from "../weft-host.ts";
 import { IMAGE } from "./corpus.ts";
 

@@ -1,7 +1,7 @@
 // Docker Compose for the machines of docker-hosts.ts. It has a file of its own, so that only tests that use it have it downloaded.
 // @needs compose
 import { join } from "node:path";
-import { composePackages } from "../../../scripts/oracle/packages.mjs";
+import { composePackages } from "../oracle/packages.ts";
 import { EDITION, unpackPartner } from "../packages/partners.ts";
 
 /** Not written as a call, which would make it a prerequisite of every run. */

@@ -1,18 +1,18 @@
 // Hosts with a dockerd and a Weft each, in separate namespaces (engine-hosts.ts). Docker's programs are Debian's in the edition that
-// WEFT_PARTNERS chooses (partners.ts), or with WEFT_TEST_DOCKER=moby those of the newest engine (scripts/oracle/engines.mjs), which take
+// WEFT_PARTNERS chooses (partners.ts), or with WEFT_TEST_DOCKER=moby those of the newest engine (test/support/oracle/engines.ts), which take
 // long to build.
 // @needs docker partner:docker
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DockerSide } from "../../../scripts/oracle/docker.mjs";
-import { buildMoby, type Engine, engine } from "../../../scripts/oracle/engines.mjs";
-import { HOST_ADDRESS, type Machine, type Outcome } from "../../../scripts/oracle/machine.mjs";
-import { dockerPackages } from "../../../scripts/oracle/packages.mjs";
-import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { addMachines, connectMachines, EngineHost, killServed, peerAddress } from "../containers/engine-hosts.ts";
 import { eventually } from "../daemon.ts";
+import { DockerSide } from "../oracle/docker.ts";
+import { buildMoby, type Engine, engine } from "../oracle/engines.ts";
+import { HOST_ADDRESS, type Machine, type Outcome } from "../oracle/machine.ts";
+import { dockerPackages } from "../oracle/packages.ts";
+import { OracleLab } from "../oracle/world.ts";
 import { chosenPartner } from "../packages/partners.ts";
 import { succeeded } from "../weft-host.ts";
 

@@ -2,10 +2,10 @@
 // @needs sshd
 import { appendFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { HOST_ADDRESS, type Outcome } from "../../../scripts/oracle/machine.mjs";
-import { sshServer } from "../../../scripts/tests/ssh-server.mjs";
 import { eventually, WEFT } from "../daemon.ts";
 import { must } from "../hosts.ts";
+import { HOST_ADDRESS, type Outcome } from "../oracle/machine.ts";
+import { sshServer } from "../programs/ssh-server.ts";
 import type { DockerHost } from "./docker-hosts.ts";
 
 /** A program that runs on the laptop. */

@@ -1,11 +1,12 @@
 // A host with Docker, and connections between its containers, its programs and the machine outside. Each server answers with the address
 // that it sees, so a test knows whether a connection works, and which way it has taken.
-import type { Outcome } from "../../../scripts/oracle/machine.mjs";
+
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
+import type { Outcome } from "../oracle/machine.ts";
 import type { DockerHost } from "./docker-hosts.ts";
 
-export { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS } from "../../../scripts/oracle/machine.mjs";
+export { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS } from "../oracle/machine.ts";
 
 /** Places besides containers. */
 export const [HOST, OUTSIDE] = ["(host)", "(outside)"];

@@ -1,7 +1,8 @@
 // The connections between Docker's containers and everything outside their networks, for the tests of outages and upgrades. A talker
 // (talker.ts) is the server and the client in each namespace, so the containers only sleep.
-import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../../../scripts/oracle/machine.mjs";
+
 import { Host, type Lab } from "../hosts.ts";
+import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6 } from "../oracle/machine.ts";
 import { type Failure, TALKER_PORT, Talker } from "../traffic/talker.ts";
 import type { DockerHost } from "./docker-hosts.ts";
 

@@ -1,9 +1,9 @@
 // A host with Docker and Compose, and servers outside that have names, for the tests of services' allowlists.
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { OUTSIDE_ADDRESS, type Outcome } from "../../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
+import { OUTSIDE_ADDRESS, type Outcome } from "../oracle/machine.ts";
 import { succeeded } from "../weft-host.ts";
 import { serverImage } from "./compose-project.ts";
 import type { DockerHost } from "./docker-hosts.ts";

@@ -3,9 +3,9 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../../scripts/oracle/machine.mjs";
 import { WAKE_TIMEOUT_MS } from "../../../src/records/service-texts.ts";
 import { eventually } from "../daemon.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../oracle/machine.ts";
 import type { Random } from "../random.ts";
 import { warningsOn } from "../status.ts";
 import { ComposeProject } from "./compose-project.ts";

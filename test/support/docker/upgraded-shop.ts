@@ -7,12 +7,12 @@
 // @needs release:latest partner:door:newest
 import { join } from "node:path";
 import { hashSync } from "bcryptjs";
-import { LATEST_RELEASE } from "../../../scripts/tests/releases.mjs";
 import { eventually, WEFT } from "../daemon.ts";
 import { ETCD } from "../etcd/etcd.ts";
 import { type Background, Host, type Lab } from "../hosts.ts";
 import { earlierWeft } from "../packages/earlier.ts";
 import { unpackPartner } from "../packages/partners.ts";
+import { LATEST_RELEASE } from "../packages/releases.ts";
 import { BUSYBOX, ComposeProject } from "./compose-project.ts";
 import { type DockerHost, dockerHosts } from "./docker-hosts.ts";
 

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { debianPackages } from "../../../scripts/setup.mjs";
+import { debianPackages } from "../../../scripts/setup.ts";
 import { Lab } from "../hosts.ts";
 import { diagnosed } from "../status.ts";
 import { selfSigned, startMember, type Visits } from "./door-hosts.ts";

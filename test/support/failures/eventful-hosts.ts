@@ -5,7 +5,7 @@
 // The hosts reach each other only through up0, which could be a VPN. Their default routes lead to their neighbours on lan0. A second
 // link to the neighbour, lan1, has no addresses of the host.
 import { fileURLToPath } from "node:url";
-import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.mjs";
+import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.ts";
 import { Daemon, TRAPS } from "../daemon.ts";
 import { type Host, type Lab, must, namespaceMounts } from "../hosts.ts";
 import { world } from "../worlds/choice.ts";

@@ -1,7 +1,8 @@
 // Real firewalls on the machines of docker-hosts.ts.
 // @needs partner:ufw:debian12
-import { HOST_ADDRESS, HOST_ADDRESS6 } from "../../../scripts/oracle/machine.mjs";
+
 import type { DockerHost } from "../docker/docker-hosts.ts";
+import { HOST_ADDRESS, HOST_ADDRESS6 } from "../oracle/machine.ts";
 import { unpackPartner } from "../packages/partners.ts";
 import { succeeded } from "../weft-host.ts";
 

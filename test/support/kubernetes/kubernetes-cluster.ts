@@ -8,14 +8,14 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.mjs";
-import { kubernetesNode, NODE_PROGRAMS } from "../../../scripts/kubernetes-node.mjs";
-import { OUTSIDE_ADDRESS6, type Outcome, outcome } from "../../../scripts/oracle/machine.mjs";
-import { OracleLab } from "../../../scripts/oracle/world.mjs";
+import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.ts";
 import { run } from "../../../scripts/steps.mjs";
 import { ContainerdHost } from "../containers/containerd-hosts.ts";
 import { addMachines, peerAddress } from "../containers/engine-hosts.ts";
+import { OUTSIDE_ADDRESS6, type Outcome, outcome } from "../oracle/machine.ts";
+import { OracleLab } from "../oracle/world.ts";
 import { chosenPartner } from "../packages/partners.ts";
+import { kubernetesNode, NODE_PROGRAMS } from "../programs/kubernetes-node.ts";
 import { succeeded } from "../weft-host.ts";
 import { KubernetesServer, SERVICES } from "./kubernetes-server.ts";
 

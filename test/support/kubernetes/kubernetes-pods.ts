@@ -1,6 +1,7 @@
 // Pods for tests of a cluster's network, and who reaches them. Each answers at port 80 with its own name and the client's address as it sees it.
-import type { Outcome } from "../../../scripts/oracle/machine.mjs";
+
 import { IMAGE } from "../containers/containerd-hosts.ts";
+import type { Outcome } from "../oracle/machine.ts";
 import { succeeded } from "../weft-host.ts";
 import type { KubernetesCluster } from "./kubernetes-cluster.ts";
 

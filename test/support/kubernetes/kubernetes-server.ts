@@ -6,13 +6,13 @@ import { once } from "node:events";
 import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { etcdServer } from "../../../scripts/etcd-server.mjs";
-import { kubernetesPrograms, NODE_PROGRAMS } from "../../../scripts/kubernetes-node.mjs";
 import { durationMs } from "../../../src/cli/values.ts";
 import { type Certificate, TestAuthority } from "../certificates.ts";
 import { eventually } from "../daemon.ts";
 import { type EtcdPlace, EtcdServer, freePorts } from "../etcd/etcd.ts";
 import { must } from "../hosts.ts";
+import { etcdServer } from "../programs/etcd-server.ts";
+import { kubernetesPrograms, NODE_PROGRAMS } from "../programs/kubernetes-node.ts";
 
 const READY_MS = 120_000;
 /** The time limit of kubectl, in addition to its own `--timeout`. */

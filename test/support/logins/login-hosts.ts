@@ -5,8 +5,6 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Browser, chromium } from "playwright-core";
 import { parse, stringify } from "yaml";
-import { oauth2Proxy } from "../../../scripts/tests/oauth2-proxy.mjs";
-import { oidcProvider } from "../../../scripts/tests/oidc-provider.mjs";
 import { imageFolder } from "../apps/images.ts";
 import { eventually } from "../daemon.ts";
 import { BUSYBOX, ComposeProject } from "../docker/compose-project.ts";
@@ -15,6 +13,8 @@ import { selfSigned } from "../domains/door-hosts.ts";
 import { must } from "../hosts.ts";
 import { codeOf } from "../manual/pages.ts";
 import { unpackPartner } from "../packages/partners.ts";
+import { oauth2Proxy } from "../programs/oauth2-proxy.ts";
+import { oidcProvider } from "../programs/oidc-provider.ts";
 
 const CADDY = join(await unpackPartner("door", "newest"), "bin/caddy");
 const TRAEFIK = join(await imageFolder("traefik"), "image/usr/bin/traefik");

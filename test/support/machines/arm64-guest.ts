@@ -4,11 +4,11 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { ARM64 } from "../../../scripts/guest-boot.mjs";
-import { guestKernel } from "../../../scripts/guest-kernel.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { type Host, Lab } from "../hosts.ts";
 import { unpackPackages } from "../packages/partners.ts";
+import { ARM64 } from "./guest-boot.ts";
+import { guestKernel } from "./guest-kernel.ts";
 import { BOOT_MS, type System, SystemGuest } from "./system-guest.ts";
 
 const DISK = join(ARM64.folder, "disk");

@@ -4,12 +4,12 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BARE, type Platform } from "../../../scripts/guest-boot.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { cli } from "../cli.ts";
 import { WEFT } from "../daemon.ts";
 import type { Host, Lab, Outcome } from "../hosts.ts";
 import { WeftHost } from "../weft-host.ts";
+import { BARE, type Platform } from "./guest-boot.ts";
 import { KernelGuest, VIRTIO } from "./kernel-guest.ts";
 import { BOOT_MS, SLOW_MS } from "./system-guest.ts";
 

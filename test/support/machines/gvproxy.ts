@@ -2,10 +2,10 @@
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { join } from "node:path";
-import { GVPROXY } from "../../../scripts/gvproxy.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
 import type { Background } from "../hosts.ts";
+import { GVPROXY } from "../programs/gvproxy.ts";
 import type { User } from "../rootless.ts";
 
 /** The MAC that podman machine and others use. */

@@ -2,7 +2,7 @@
 // /dev/kvm. Its NIC is a TAP in a namespace of the test, so the namespace and the machine are two hosts on one link, or whatever the
 // test gives it. It has this machine's files, read-only, by 9p, so it can run the same programs.
 //
-// in   build/guest: vmlinuz, modules and busybox, from scripts/guest-kernel.mjs
+// in   build/guest: vmlinuz, modules and busybox, from test/support/machines/guest-kernel.ts
 // out  a shell on its serial line: takes one command at a time, and returns what it printed
 //
 // It boots in three seconds if the processor has nothing else to do.
@@ -11,11 +11,11 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BARE, guestArguments, type Machine } from "../../../scripts/guest-boot.mjs";
 import type { Background, Host, Lab, Outcome } from "../hosts.ts";
 import { withPartner } from "../packages/partners.ts";
+import { BARE, guestArguments, type Machine } from "./guest-boot.ts";
 
-export type { Machine } from "../../../scripts/guest-boot.mjs";
+export type { Machine } from "./guest-boot.ts";
 
 export const VIRTIO = "virtio-net-pci";
 const COMMAND_MS = 60_000;

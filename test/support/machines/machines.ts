@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { GUEST_BUSYBOX } from "../../../scripts/guest-kernel.mjs";
 import type { Daemon } from "../daemon.ts";
 import type { Lab } from "../hosts.ts";
+import { GUEST_BUSYBOX } from "./guest-kernel.ts";
 import { KernelGuest } from "./kernel-guest.ts";
 
 /** Called by busybox's DHCP client, which doesn't configure anything itself. */

@@ -1,10 +1,11 @@
 // A host with the oldest kernel that Weft supports.
 // @needs kernel oldest-kernel
+
 import { expect } from "vitest";
-import { OLDEST } from "../../../scripts/guest-boot.mjs";
-import { oldestKernel } from "../../../scripts/guest-kernel.mjs";
 import type { Lab } from "../hosts.ts";
+import { OLDEST } from "./guest-boot.ts";
 import { type GuestHost, guestHost } from "./guest-host.ts";
+import { oldestKernel } from "./guest-kernel.ts";
 
 await oldestKernel();
 

@@ -1,11 +1,11 @@
 // The kernels that most users have, with their distributions' updates. build/guest-SUITE keeps each; remove that folder to get a newer one.
 import { join } from "node:path";
-import { OLDEST, type Platform } from "../../../scripts/guest-boot.mjs";
-import { distributionKernel } from "../../../scripts/guest-kernel.mjs";
-import { debianPackages } from "../../../scripts/setup.mjs";
+import { debianPackages } from "../../../scripts/setup.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { aptFor } from "../packages/partners.ts";
 import { UBUNTU } from "../stock/stock-systems.ts";
+import { OLDEST, type Platform } from "./guest-boot.ts";
+import { distributionKernel } from "./guest-kernel.ts";
 
 /** Ubuntu's `virtual` is its generic kernel without the drivers that only real hardware needs. */
 const KERNELS = {

@@ -4,9 +4,9 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { AMD64, type Platform } from "../../../scripts/guest-boot.mjs";
 import type { Host, Lab, Outcome } from "../hosts.ts";
 import { ServiceHost } from "../weft-host.ts";
+import { AMD64, type Platform } from "./guest-boot.ts";
 import { KernelGuest, type Machine } from "./kernel-guest.ts";
 
 /** Programs take twenty to fifty times as long as without emulation, and even longer on a busy machine. */

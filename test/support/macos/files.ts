@@ -2,7 +2,8 @@
 import { execFileSync } from "node:child_process";
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { programOnPath, SYSTEM_FOLDERS } from "../../../scripts/setup.mjs";
+import { programOnPath } from "../../../scripts/on-path.mjs";
+import { SYSTEM_FOLDERS } from "../../../scripts/setup.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { compileLibrary, PRELOAD } from "./libc.ts";
 

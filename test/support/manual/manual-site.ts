@@ -7,22 +7,22 @@ import { basename, dirname, join } from "node:path";
 import axe from "axe-core";
 import type { Page } from "playwright-core";
 import { expect } from "vitest";
-import { serveFolder } from "../../../scripts/site/serve.mjs";
-import { siteTools } from "../../../scripts/site/tools.mjs";
+import { serveFolder } from "../../../scripts/site/serve.ts";
+import { siteTools } from "../../../scripts/site/tools.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { type Screen, startBrowser } from "../map/map-browser.ts";
 
 export const DESKTOP: Screen = { width: 1280, height: 800 };
 export const PHONE: Screen = { width: 375, height: 667 };
 
-/** Runs scripts/site.mjs of a checkout. */
+/** Runs scripts/site.ts of a checkout. */
 export function runSite(root: string, ...args: string[]): { status: number | null; stdout: string; stderr: string } {
-  return spawnSync(process.execPath, ["scripts/site.mjs", ...args], { cwd: root, encoding: "utf8" });
+  return spawnSync(process.execPath, ["scripts/site.ts", ...args], { cwd: root, encoding: "utf8" });
 }
 
 /** Makes `root` a checkout that has the site's scripts, and the given files instead of the manual. */
 export async function smallCheckout(root: string, files: Readonly<Record<string, string>>): Promise<void> {
-  for (const name of ["package.json", "scripts/site", "scripts/site.mjs", "scripts/steps.mjs", "scripts/make-once.mjs"])
+  for (const name of ["package.json", "scripts/site", "scripts/site.ts", "scripts/steps.mjs", "scripts/make-once.mjs"])
     cpSync(join(ROOT, name), join(root, name), { recursive: true });
   const tools = await siteTools();
   mkdirSync(join(root, "build"));

@@ -2,9 +2,9 @@
 // @needs image:miniflux/miniflux
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { debianArchitecture } from "../../../scripts/package.mjs";
-import { makeClientTarball } from "../../../scripts/package-client.mjs";
-import { nodeFor } from "../../../scripts/release/inputs.mjs";
+import { debianArchitecture } from "../../../scripts/package.ts";
+import { makeClientTarball } from "../../../scripts/package-client.ts";
+import { nodeFor } from "../../../scripts/release/inputs.ts";
 import { imageFolder } from "../apps/images.ts";
 import { FEED_HOSTS } from "../apps/recipes.ts";
 import type { Background, Lab } from "../hosts.ts";

@@ -2,12 +2,12 @@
 // applications. All names and addresses only exist in the test's namespaces.
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { eventually } from "../daemon.ts";
 import { serverImage } from "../docker/compose-project.ts";
 import type { DockerHost } from "../docker/docker-hosts.ts";
 import { ListedProjects } from "../docker/listed-projects.ts";
+import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../oracle/machine.ts";
 
 interface Service {
   readonly port?: number;

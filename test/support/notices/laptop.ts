@@ -1,9 +1,9 @@
 // The owner's laptop: a portable daemon outside the server, in its cluster.
 import { join } from "node:path";
 import { expect } from "vitest";
-import { HOST_ADDRESS } from "../../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import type { DockerHost } from "../docker/docker-hosts.ts";
+import { HOST_ADDRESS } from "../oracle/machine.ts";
 import { succeeded } from "../weft-host.ts";
 import { SOON } from "./server.ts";
 

@@ -1,7 +1,7 @@
 // The Compose files of a healthy server with eight projects. app.sh stands in for the applications.
 import { join } from "node:path";
-import { HOST_ADDRESS } from "../../../scripts/oracle/machine.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { HOST_ADDRESS } from "../oracle/machine.ts";
 
 export const SCRIPTS = join(ROOT, "test/support/notices");
 /** The history doesn't count the ranges for documentation as the internet. All of these only exist in the test's namespaces. */

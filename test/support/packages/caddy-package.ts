@@ -3,19 +3,19 @@
 import { createHash } from "node:crypto";
 import { copyFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { addToHash } from "../../../scripts/build.mjs";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { debianArchitecture } from "../../../scripts/package.mjs";
-import { makeCaddyDeb } from "../../../scripts/package-caddy.mjs";
-import { ACME_SOURCE, caddyFor, PATCHES } from "../../../scripts/release/caddy.mjs";
+import { debianArchitecture } from "../../../scripts/package.ts";
+import { makeCaddyDeb } from "../../../scripts/package-caddy.ts";
+import { ACME_SOURCE, caddyFor, PATCHES } from "../../../scripts/release/caddy.ts";
+import { addToHash } from "../../../scripts/stages.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { unpackPartner } from "./partners.ts";
 
 const INPUTS = [
   "package.json",
-  "scripts/package-caddy.mjs",
-  "scripts/bill-of-materials.mjs",
-  "scripts/release/caddy.mjs",
+  "scripts/package-caddy.ts",
+  "scripts/bill-of-materials.ts",
+  "scripts/release/caddy.ts",
   ACME_SOURCE,
   PATCHES,
 ];

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { makeClientTarball } from "../../../scripts/package-client.mjs";
+import { makeClientTarball } from "../../../scripts/package-client.ts";
 import { type Lab, must } from "../hosts.ts";
 
 export interface ClientProject {

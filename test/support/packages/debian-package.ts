@@ -4,10 +4,10 @@
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { addToHash } from "../../../scripts/build.mjs";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { debianArchitecture, makeDeb, makeTarball, packImage } from "../../../scripts/package.mjs";
-import { nodeFor } from "../../../scripts/release/inputs.mjs";
+import { debianArchitecture, makeDeb, makeTarball, packImage } from "../../../scripts/package.ts";
+import { nodeFor } from "../../../scripts/release/inputs.ts";
+import { addToHash } from "../../../scripts/stages.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 
 const CACHE = join(ROOT, "build/test-packages");
@@ -17,9 +17,9 @@ const OTHER_INPUTS = [
   "README.md",
   "LICENSE",
   "packaging",
-  "scripts/package.mjs",
-  "scripts/package-image.mjs",
-  "scripts/bill-of-materials.mjs",
+  "scripts/package.ts",
+  "scripts/package-image.ts",
+  "scripts/bill-of-materials.ts",
   "scripts/release/lock.json",
 ];
 

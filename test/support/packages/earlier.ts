@@ -2,8 +2,8 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { type Commit, requireCommit } from "./releases.ts";
 
 /** Only the engine's own tests use these builds of it. */
 const WITHOUT_TEST_ENGINES = '/{ name: "testing\\./d';

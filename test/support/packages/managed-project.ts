@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import { programOnPath } from "../../../scripts/setup.mjs";
+import { programOnPath } from "../../../scripts/on-path.mjs";
 import { VERSION } from "../../../src/config/defaults.ts";
 import { temporaryFolder } from "../folders.ts";
 import { codeOf } from "../manual/pages.ts";
@@ -117,9 +117,9 @@ export class ManagedProject {
   }
 
   async expectLibraryToWork(): Promise<void> {
-    writeFileSync(join(this.path, "program.mjs"), LIBRARY_PROGRAM);
+    writeFileSync(join(this.path, "program.ts"), LIBRARY_PROGRAM);
     // With Plug'n'Play, only a Node that Yarn starts finds packages.
     const node = this.#manager === "yarn" ? ["yarn", "node"] : ["node"];
-    expect(await this.must([...node, "program.mjs"])).toContain("kept");
+    expect(await this.must([...node, "program.ts"])).toContain("kept");
   }
 }

@@ -3,8 +3,8 @@
 import { join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { run } from "../../../scripts/steps.mjs";
-import { nodeProgram } from "../../../scripts/tests/runtimes.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { nodeProgram } from "../programs/runtimes.ts";
 
 export type Manager = "npm" | "pnpm" | "yarn";
 

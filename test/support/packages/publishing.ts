@@ -1,12 +1,12 @@
-// What scripts/publish-files.mjs needs: a maintainer's key, and a folder like that of `npm run release`, which would take many minutes.
+// What scripts/publish-files.ts needs: a maintainer's key, and a folder like that of `npm run release`, which would take many minutes.
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { debsOf } from "../../../scripts/publish/apt-repository.mjs";
+import { debsOf } from "../../../scripts/publish/apt-repository.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 
-export const PUBLISH_FILES = join(ROOT, "scripts/publish-files.mjs");
+export const PUBLISH_FILES = join(ROOT, "scripts/publish-files.ts");
 
 /** Returns a secret key, made as CONTRIBUTING.md says. */
 export function newKey(expiry = "never"): string {

@@ -12,6 +12,6 @@ export function releaseOf(checkout: string): string {
   const folder = join(checkout, "build/release");
   const tarball = join(folder, `weft-${VERSION}.tgz`);
   const made = existsSync(tarball) ? JSON.parse(run("tar", "-xOf", tarball, "package/build/commit.json")).commit : undefined;
-  if (made !== run("git", "rev-parse", "--short=12", "HEAD").trim()) run(process.execPath, "scripts/release.mjs");
+  if (made !== run("git", "rev-parse", "--short=12", "HEAD").trim()) run(process.execPath, "scripts/release.ts");
   return folder;
 }

@@ -2,12 +2,12 @@
 // @needs tcp bundlers
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { makeTarball } from "../../../scripts/package.mjs";
-import { lmdbAddons } from "../../../scripts/release/inputs.mjs";
+import { makeTarball } from "../../../scripts/package.ts";
+import { lmdbAddons } from "../../../scripts/release/inputs.ts";
 import { run } from "../../../scripts/steps.mjs";
-import { bundlersFolder } from "../../../scripts/tests/bundlers.mjs";
 import { temporaryFolder } from "../folders.ts";
 import { codeOf } from "../manual/pages.ts";
+import { bundlersFolder } from "../programs/bundlers.ts";
 
 /** Returns the code blocks of a section of docs/bundlers.md. */
 export const codeFor = (bundler: string): string[] =>

@@ -2,10 +2,10 @@
 // @needs partner:clients:debian12
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { OUTSIDE_ADDRESS } from "../../../scripts/oracle/machine.mjs";
 import { eventually } from "../daemon.ts";
 import type { DockerHost } from "../docker/docker-hosts.ts";
 import type { ListedProjects } from "../docker/listed-projects.ts";
+import { OUTSIDE_ADDRESS } from "../oracle/machine.ts";
 import { unpackPartner, withPartner } from "../packages/partners.ts";
 
 const [USR, WITH_PROGRAMS] = [await unpackPartner("clients", "debian12"), await withPartner("clients", "debian12")];

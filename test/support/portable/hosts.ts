@@ -2,7 +2,7 @@
 // @needs bundle engine
 import { devNull } from "node:os";
 import { onTestFinished } from "vitest";
-import { Guest } from "../../../scripts/demo/guest.mjs";
+import { Guest } from "../../../scripts/demo/guest.ts";
 import type { Weft } from "../../../src/api/library.ts";
 import type { HostOptions } from "../../../src/portable/library/options.ts";
 import { type Host, startHost } from "../../../src/portable/library.ts";

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it, onTestFinished } from "vitest";
-import * as wire from "../../../scripts/demo/packets.mjs";
+import * as wire from "../../../scripts/demo/packets.ts";
 import { type Api, boot, type Machine, machine } from "./hosts.ts";
 
 const BRIEFLY_MS = 200;

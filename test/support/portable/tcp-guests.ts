@@ -2,8 +2,8 @@
 // @needs tcp
 import dnsPacket from "dns-packet";
 import { onTestFinished } from "vitest";
-import { connectNic } from "../../../scripts/demo/nic-socket.mjs";
-import { withLength } from "../../../scripts/demo/packets.mjs";
+import { connectNic } from "../../../scripts/demo/nic-socket.ts";
+import { withLength } from "../../../scripts/demo/packets.ts";
 import { LengthReader, lengthFramed } from "../../../src/dns/message.ts";
 import { SERVICE_IPV4, SERVICE_RESOLVER_IPV6 } from "../../../src/net/service-addresses.ts";
 import { bareAddress } from "../../../src/net/text.ts";

@@ -6,9 +6,9 @@
 import { appendFileSync, chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { sshServer } from "../../../scripts/tests/ssh-server.mjs";
 import { type Daemon, WEFT } from "../daemon.ts";
 import { type Background, type ExecuteOptions, type Host, type Lab, must, namespaceMounts, type Outcome } from "../hosts.ts";
+import { sshServer } from "../programs/ssh-server.ts";
 
 /** The accounts of each server. `admin` and the two with other shells may use sudo without a password, `pi` with one, and `me` not at all. */
 const ACCOUNTS = {

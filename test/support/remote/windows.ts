@@ -4,10 +4,10 @@
 // wine, Node can't use a pipe of Linux. So its output goes to files, which `tail` follows, and its input is empty.
 // @needs wine windows-ssh
 import { dirname, join } from "node:path";
-import { windowsSsh } from "../../../scripts/tests/windows.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import type { Lab } from "../hosts.ts";
 import { installClient } from "../packages/client-package.ts";
+import { windowsSsh } from "../programs/windows-ssh.ts";
 import { wineSystem } from "../windows/wine-system.ts";
 import type { SshLaptop } from "./ssh-hosts.ts";
 

@@ -12,9 +12,9 @@ import { dirname, join, relative } from "node:path";
 import { compileFunction } from "node:vm";
 import { build, type Plugin } from "rolldown";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { type Commit, requireCommit } from "../../../scripts/tests/releases.mjs";
 import * as errors from "../../../src/base/errors.ts";
 import { ROOT } from "../../../src/base/paths.ts";
+import { type Commit, requireCommit } from "../packages/releases.ts";
 import type { Version } from "./data-stories.ts";
 import * as simProcess from "./sim-process.ts";
 

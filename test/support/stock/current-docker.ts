@@ -4,11 +4,11 @@
 import { copyFileSync, mkdirSync, realpathSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { hasGo, MOBY } from "../../../scripts/oracle/engines.mjs";
-import { download } from "../../../scripts/release/caddy.mjs";
-import { onPath } from "../../../scripts/setup.mjs";
+import { onPath } from "../../../scripts/on-path.mjs";
+import { download } from "../../../scripts/release/caddy.ts";
 import { run, StepError } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { hasGo, MOBY } from "../oracle/engines.ts";
 import { unpackPackages } from "../packages/partners.ts";
 
 const DOCKER_VERSION = "29.5.2";

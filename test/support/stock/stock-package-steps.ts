@@ -5,8 +5,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { CADDY_VERSION } from "../../../scripts/release/caddy.mjs";
-import { LATEST_RELEASE, LATEST_VERSION } from "../../../scripts/tests/releases.mjs";
+import { CADDY_VERSION } from "../../../scripts/release/caddy.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { blocksOf, expectShown, run } from "../manual/pages.ts";
 import { caddyPackage } from "../packages/caddy-package.ts";
@@ -14,6 +13,7 @@ import { debianPackage } from "../packages/debian-package.ts";
 import { earlierPackage, earlierWeft } from "../packages/earlier.ts";
 import { unpackPartner } from "../packages/partners.ts";
 import { VERSION } from "../packages/release.ts";
+import { LATEST_RELEASE, LATEST_VERSION } from "../packages/releases.ts";
 import { SystemdHost } from "./systemd-host.ts";
 
 // The systems are downloaded if they aren't there.

@@ -1,16 +1,16 @@
-// What a tag publishes, served with HTTPS by the router of a StockLan. scripts/publish-files.mjs makes it from a release or this checkout.
+// What a tag publishes, served with HTTPS by the router of a StockLan. scripts/publish-files.ts makes it from a release or this checkout.
 // @needs debian-package caddy-package release:latest
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
-import { LATEST_RELEASE, LATEST_VERSION } from "../../../scripts/tests/releases.mjs";
 import { caddyPackage } from "../packages/caddy-package.ts";
 import { debianPackage } from "../packages/debian-package.ts";
 import { earlierPackage, earlierWeft } from "../packages/earlier.ts";
 import { newKey, PUBLISH_FILES, releaseWith } from "../packages/publishing.ts";
 import { VERSION } from "../packages/release.ts";
+import { LATEST_RELEASE, LATEST_VERSION } from "../packages/releases.ts";
 import { ACME_DIRECTORY, ROUTER, type StockLan } from "./stock-lan.ts";
 import { StockMachine } from "./stock-machine.ts";
 import type { SystemdHost } from "./systemd-host.ts";

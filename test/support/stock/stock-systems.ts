@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { join, resolve } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { debianPackages } from "../../../scripts/setup.mjs";
+import { debianPackages } from "../../../scripts/setup.ts";
 import { run } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { currentDockerLayer } from "./current-docker.ts";

@@ -1,7 +1,7 @@
 // What users have on the hosts of a fixture. When a release stores something new, add it here before that release is recorded.
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { composePackages } from "../../../scripts/oracle/packages.mjs";
+import { composePackages } from "../oracle/packages.ts";
 import { ADDRESSES, KEY_FILES, SECRET_NETWORK, type StoredHost, type StoredHosts } from "./stored-hosts.ts";
 
 const IMAGE = "weft-oracle:busybox";

@@ -5,11 +5,11 @@
 // @needs docker
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Machine } from "../../../scripts/oracle/machine.mjs";
-import { dockerPackages } from "../../../scripts/oracle/packages.mjs";
-import { OracleLab } from "../../../scripts/oracle/world.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { EngineHost } from "../containers/engine-hosts.ts";
+import { Machine } from "../oracle/machine.ts";
+import { dockerPackages } from "../oracle/packages.ts";
+import { OracleLab } from "../oracle/world.ts";
 
 export const STATE_DIR = "/srv/weft";
 export const SOCKET = "/run/weft/weft.sock";

@@ -3,7 +3,7 @@
 import { execFile, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.mjs";
+import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.ts";
 
 const execute = promisify(execFile);
 const PING = fileURLToPath(new URL("../traffic/ping.py", import.meta.url));

@@ -1,4 +1,4 @@
-// vitest's pool of child processes, with each worker confined (scripts/tests/confinement.mjs). vitest itself keeps its privileges, so
+// vitest's pool of child processes, with each worker confined (test/runner/confinement.ts). vitest itself keeps its privileges, so
 // confined tests and host tests share one run and one queue.
 import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from "vitest/node";
 

@@ -6,7 +6,8 @@ import { createHash } from "node:crypto";
 import { symlinkSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { programOnPath, SYSTEM_FOLDERS } from "../../../scripts/setup.mjs";
+import { programOnPath } from "../../../scripts/on-path.mjs";
+import { SYSTEM_FOLDERS } from "../../../scripts/setup.ts";
 import { IS_WINDOWS, ROOT, SET_ASIDE } from "../../../scripts/steps.mjs";
 
 const REMOVED: readonly RegExp[] = [

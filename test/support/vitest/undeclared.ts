@@ -1,13 +1,13 @@
-// Keeps the declarations of needs true (scripts/tests/needs.mjs). A test that runs without root can't start a program that it hasn't
+// Keeps the declarations of needs true (test/runner/needs.ts). A test that runs without root can't start a program that it hasn't
 // declared, although this machine may have it. Otherwise the test would only fail for people who lack the program.
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { delimiter, join, relative } from "node:path";
 import { expect } from "vitest";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { TEST_PACKAGES } from "../../../scripts/setup.mjs";
+import { TEST_PACKAGES } from "../../../scripts/setup.ts";
 import { IS_WINDOWS, ROOT, withSlashes } from "../../../scripts/steps.mjs";
-import { needsOf } from "../../../scripts/tests/needs.mjs";
+import { needsOf } from "../../runner/needs.ts";
 
 const STAND_INS = join(ROOT, "build/undeclared");
 /** Without those of the last file in this process. */

@@ -2,8 +2,8 @@
 // @needs tcp
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { makeTarball } from "../../../scripts/package.mjs";
-import { lmdbAddons } from "../../../scripts/release/inputs.mjs";
+import { makeTarball } from "../../../scripts/package.ts";
+import { lmdbAddons } from "../../../scripts/release/inputs.ts";
 import { temporaryFolder } from "../folders.ts";
 import { must } from "../hosts.ts";
 import { type WindowsMachine, WORK } from "./windows-machine.ts";

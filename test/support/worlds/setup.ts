@@ -4,7 +4,7 @@ import { afterAll, type RunnerTask } from "vitest";
 import { hasBpf, worldName } from "./choice.ts";
 import { WORLDS } from "./worlds.ts";
 
-// The slow suite finds what a test left behind by this pid (scripts/tests/sweep.mjs).
+// The slow suite finds what a test left behind by this pid (test/runner/sweep.ts).
 if (process.env.WEFT_TEST_PIDS !== undefined) appendFileSync(process.env.WEFT_TEST_PIDS, `${process.pid}\n`);
 
 const failed = (task: RunnerTask): boolean => task.result?.state === "fail" || ("tasks" in task && task.tasks.some(failed));

@@ -4,8 +4,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { judge, summary, TARGETS } from "../../../bench/report.mjs";
-import { QUESTIONS } from "../../../bench/run.mjs";
+import { judge, summary, TARGETS } from "../../../bench/report.ts";
+import { QUESTIONS } from "../../../bench/run.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 
 describe("summary", () => {
@@ -66,7 +66,7 @@ it("loads every benchmark in a checkout without build/", () => {
   onTestFinished(() => rmSync(clone, { recursive: true }));
   for (const name of ["bench", "scripts", "package.json"]) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
   symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
-  const program = 'const { QUESTIONS } = await import("./bench/run.mjs"); console.log(Object.keys(QUESTIONS).join())';
+  const program = 'const { QUESTIONS } = await import("./bench/run.ts"); console.log(Object.keys(QUESTIONS).join())';
   const output = execFileSync(process.execPath, ["--input-type=module", "--eval", program], { cwd: clone, encoding: "utf8" });
   expect(output.trim()).toBe(Object.keys(QUESTIONS).join());
 });

@@ -1,11 +1,11 @@
-// The list of packages that scanners read (scripts/bill-of-materials.mjs), compared with what the product was made of.
+// The list of packages that scanners read (scripts/bill-of-materials.ts), compared with what the product was made of.
 // @needs weft
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { billForArm64, billWithNode } from "../../../scripts/bill-of-materials.mjs";
+import { billForArm64, billWithNode } from "../../../scripts/bill-of-materials.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "latin1");

@@ -1,16 +1,15 @@
-// Which stages scripts/build.mjs runs, in a checkout whose compilers only note that they were called.
+// Which stages scripts/build.ts runs, in a checkout whose compilers only note that they were called.
 // @needs linux
 
 import { spawnSync } from "node:child_process";
-import { chmodSync, copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ALL_STAGES } from "../../../scripts/build.mjs";
+import { ALL_STAGES } from "../../../scripts/build.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 import { wording } from "../../support/wording.ts";
 
-const SCRIPTS = ["add-tcp-module", "build", "prepare", "setup", "steps", "namespaces", "tcp-toolchain", "make-once"];
 const PORTABLE = ["bundle", "map", "proto"];
 const WITHOUT_ADDON = ["bundle", "docs", "map", "proto", "tsc", "wasm release", "wasm tests"];
 const TCP_OUTPUTS = ALL_STAGES.find(({ key }) => key === "tcp")!.outputs;
@@ -21,11 +20,12 @@ class Checkout {
   input = "";
 
   constructor() {
-    for (const name of SCRIPTS) copyFileSync(join(ROOT, `scripts/${name}.mjs`), this.write(`scripts/${name}.mjs`, ""));
+    cpSync(join(ROOT, "scripts"), join(this.root, "scripts"), { recursive: true });
+    this.write("package.json", '{ "type": "module" }');
     for (const name of ["package-lock.json", "node_modules/.package-lock.json"]) this.write(name, '{ "packages": {} }');
     for (const path of ALL_STAGES.flatMap(({ outputs }) => outputs)) this.write(path, "");
     // The stages start `node`, which is the only program in PATH.
-    const note = `name=\${1##*[/-]}; [ "$2" = -p ] && set --; echo "\${name%.mjs}" $2 >>${this.root}/calls`;
+    const note = `name=\${1##*[/-]}; [ "$2" = -p ] && set --; echo "\${name%.*}" $2 >>${this.root}/calls`;
     const tcp = `[ -e offline ] && exit 1; for path in ${TCP_OUTPUTS.join(" ")}; do : >$path; done`;
     this.program("node", `${note}; case $1 in *tcp*) ${tcp};; esac`);
   }
@@ -63,8 +63,8 @@ class Checkout {
   }
 
   /** Calls an export of a script, and prints the result. */
-  call(expression: string, name = "build"): { output: string; calls: string[] } {
-    return this.run("--eval", `import("./scripts/${name}.mjs").then((script) => script.${expression}).then(console.log)`);
+  call(expression: string, file = "build.ts"): { output: string; calls: string[] } {
+    return this.run("--eval", `import("./scripts/${file}").then((script) => script.${expression}).then(console.log)`);
   }
 }
 
@@ -87,8 +87,8 @@ it("replaces the demo's engine for packages and tests, and then keeps the optimi
   expect(checkout.call('buildOnly(new Set(["wasm"]))').calls).toEqual(["wasm release"]);
 });
 
-it.each(["build", "prepare"])("scripts/%s.mjs builds all but the addon without cargo, and says so", (name) => {
-  const { output, calls } = new Checkout().run(`scripts/${name}.mjs`);
+it.each(["build", "prepare"])("scripts/%s.ts builds all but the addon without cargo, and says so", (name) => {
+  const { output, calls } = new Checkout().run(`scripts/${name}.ts`);
   expect(calls).toEqual(WITHOUT_ADDON);
   expect(output).toMatch(/^Left out the native addon, .*--portable: cargo is missing: .*rustup.*\n$/m);
 });
@@ -102,7 +102,8 @@ it("says in one line that cargo is missing or too old for the Linux demo", () =>
 
 it("takes over the lock of a build that has ended", () => {
   const checkout = new Checkout();
-  checkout.write("build/.lock/pid", String(spawnSync("true").pid));
+  const killed = 'import("./scripts/stages.mjs").then(({ lockBuild }) => lockBuild() && process.kill(process.pid, "SIGKILL"))';
+  expect(spawnSync(process.execPath, ["--eval", killed], { cwd: checkout.root }).signal).toBe("SIGKILL");
   expect(checkout.call("buildPortable()").calls).toContain("bundle");
 });
 
@@ -139,7 +140,7 @@ describe("the TCP module", () => {
     function buildAnswering(checkout: Checkout, answer: string, isTerminal = true): { output: string; calls: string[] } {
       checkout.input = answer;
       const terminal = checkout.write("terminal.cjs", `process.stdin.isTTY = ${isTerminal}; process.stdout.isTTY = true;`);
-      const { output, calls } = checkout.run("--require", terminal, "scripts/build.mjs");
+      const { output, calls } = checkout.run("--require", terminal, "scripts/build.ts");
       return { output, calls: calls.filter((call) => /tcp|rustup/.test(call)) };
     }
 
@@ -197,7 +198,7 @@ describe("the TCP module", () => {
     checkout.write("offline", "");
     const leftOut = /^Left out the TCP module, .*: cargo has failed/m;
     expect(checkout.call("buildPortable()").output).toMatch(leftOut);
-    expect(checkout.run("scripts/prepare.mjs").output).toMatch(leftOut);
+    expect(checkout.run("scripts/prepare.ts").output).toMatch(leftOut);
     expect(checkout.call("build().catch((error) => error.message)").output).toContain("build-tcp.mjs` ended with exit code 1");
   });
 
@@ -205,7 +206,7 @@ describe("the TCP module", () => {
     const checkout = withTarget();
     checkout.call("buildPortable()");
     rmSync(join(checkout.root, "target"));
-    expect(checkout.call(expression).output).not.toContain(wording("scripts/build.mjs", "Left out"));
+    expect(checkout.call(expression).output).not.toContain(wording("scripts/build.ts", "Left out"));
     expect(checkout.hasTcpModule).toBe(true);
     checkout.write("native/tcp/src/lib.rs", "changed");
     checkout.call(expression);
@@ -214,25 +215,26 @@ describe("the TCP module", () => {
 
   it("can't be missing from a package", () => {
     const checkout = new Checkout();
-    cpSync(join(ROOT, "scripts"), join(checkout.root, "scripts"), { recursive: true, filter: (path) => !path.endsWith("node_modules") });
-    checkout.write("package.json", "{}");
-    const { output } = checkout.call("makeTarball().catch((error) => error.message)", "package");
+    const { output } = checkout.call("makeTarball().catch((error) => error.message)", "package.ts");
     expect(output).toMatch(/^packages must contain the TCP module, .*rustup target add/);
   });
 
   it("gets its target from rustup for the gate and for packages, or says what to install", () => {
     const checkout = new Checkout();
-    expect(checkout.call(PROVIDE, "tcp-toolchain").output).toMatch(/rustup target add .*micromamba/);
+    expect(checkout.call(PROVIDE, "tcp-toolchain.mjs").output).toMatch(/rustup target add .*micromamba/);
     checkout.addRust();
-    expect(checkout.call(PROVIDE, "tcp-toolchain")).toEqual({ output: "undefined\n", calls: ["rustup target add wasm32-unknown-unknown"] });
-    expect(checkout.call(PROVIDE, "tcp-toolchain").calls).toEqual([]);
+    expect(checkout.call(PROVIDE, "tcp-toolchain.mjs")).toEqual({
+      output: "undefined\n",
+      calls: ["rustup target add wasm32-unknown-unknown"],
+    });
+    expect(checkout.call(PROVIDE, "tcp-toolchain.mjs").calls).toEqual([]);
   });
 
   it("leaves the user's Rust alone if there is micromamba, and keeps nothing of a failed download", () => {
     const checkout = new Checkout();
     checkout.addRust();
     checkout.program("micromamba", "exit 1");
-    expect(checkout.call(PROVIDE, "tcp-toolchain")).toEqual({ output: expect.stringContaining("the download has failed"), calls: [] });
+    expect(checkout.call(PROVIDE, "tcp-toolchain.mjs")).toEqual({ output: expect.stringContaining("the download has failed"), calls: [] });
     const cached = readdirSync(join(checkout.root, ".cache/weft-rust"), { recursive: true });
     expect(cached).toEqual([expect.stringMatching(/^[\d.]+$/)]);
   });

@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { PATCHES } from "../../../scripts/release/caddy.mjs";
-import { declared, sourcesOf, testFiles } from "../../../scripts/tests/imports.mjs";
+import { PATCHES } from "../../../scripts/release/caddy.ts";
 import { ROOT } from "../../../src/base/paths.ts";
+import { declared, sourcesOf, testFiles } from "../../runner/imports.ts";
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 

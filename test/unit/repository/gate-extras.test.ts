@@ -3,8 +3,8 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
-import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "../../../scripts/tests/gate-extras.mjs";
-import { needsOf, suiteOf } from "../../../scripts/tests/needs.mjs";
+import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "../../runner/gate-extras.ts";
+import { needsOf, suiteOf } from "../../runner/needs.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
 it("finds committed, uncommitted and new files of Caddy's recipe and the door, and no others", () => {
@@ -20,15 +20,15 @@ it("finds committed, uncommitted and new files of Caddy's recipe and the door, a
     git("commit", "--quiet", "--no-gpg-sign", "--message", "a change");
   }
   git("init", "--quiet");
-  for (const path of ["src/doors/a.ts", "scripts/release/caddy.mjs"]) write(path, "old");
+  for (const path of ["src/doors/a.ts", "scripts/release/caddy.ts"]) write(path, "old");
   commit();
   write("src/dns/a.ts", "new");
   expect(changedDoorFiles("HEAD", checkout)).toEqual([]);
   write("src/doors/a.ts", "new");
   commit();
-  write("scripts/release/caddy.mjs", "new");
+  write("scripts/release/caddy.ts", "new");
   write("packaging/caddy/new.patch", "new");
-  expect(changedDoorFiles("HEAD~", checkout)).toEqual(["scripts/release/caddy.mjs", "src/doors/a.ts", "packaging/caddy/new.patch"]);
+  expect(changedDoorFiles("HEAD~", checkout)).toEqual(["scripts/release/caddy.ts", "src/doors/a.ts", "packaging/caddy/new.patch"]);
 });
 
 it("has the shipped Caddy in its tests and in the journey", () => {

@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
-import { hostState, leftovers } from "../../../scripts/leftovers.mjs";
+import { hostState, leftovers } from "../../runner/leftovers.ts";
 
 describe("leftovers", () => {
   let child: ChildProcess | undefined;

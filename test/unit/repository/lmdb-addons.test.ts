@@ -1,8 +1,8 @@
-// Which of a package's LMDB addons each system loads, after scripts/lmdb-addons.mjs has added them.
+// Which of a package's LMDB addons each system loads, after scripts/lmdb-addons.ts has added them.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
-import { addLmdbAddons, LMDB_TARGETS, lmdbTarget } from "../../../scripts/lmdb-addons.mjs";
+import { addLmdbAddons, LMDB_TARGETS, lmdbTarget } from "../../../scripts/lmdb-addons.ts";
 import { lmdbAddonPath } from "../../../src/base/paths.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 

@@ -1,11 +1,11 @@
-// The man pages that scripts/build-docs.mjs makes: that they have everything, and that they are proper roff.
+// The man pages that scripts/build-docs.ts makes: that they have everything, and that they are proper roff.
 // groff reads them too.
 // @needs groff-base
 
 import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
 import { beforeAll, expect, it } from "vitest";
-import { manPages } from "../../../scripts/build-docs.mjs";
+import { manPages } from "../../../scripts/build-docs.ts";
 import { shortcutsText } from "../../../src/cli/arguments.ts";
 import { examplesOf } from "../../../src/cli/command.ts";
 import { type CliRun, programFor } from "../../../src/cli/index.ts";

@@ -1,13 +1,13 @@
 // Which tests `npm test` runs on Windows, and how it names the many others.
 import { expect, it } from "vitest";
-import { testFiles } from "../../../scripts/tests/imports.mjs";
-import { suiteOf } from "../../../scripts/tests/needs.mjs";
-import { ON_WINDOWS, whyNotOnWindows } from "../../../scripts/tests/on-windows.mjs";
-import { Tally } from "../../../scripts/tests/tally.mjs";
+import { testFiles } from "../../runner/imports.ts";
+import { suiteOf } from "../../runner/needs.ts";
+import { ON_WINDOWS, whyNotOnWindows } from "../../runner/on-windows.ts";
+import { Tally } from "../../runner/tally.ts";
 
 it("lists, in their order, only files that exist and can run there", () => {
   const running = testFiles().filter((file) => suiteOf(file) === "quick" && whyNotOnWindows(file, { isNamed: false }) === null);
-  expect(ON_WINDOWS, "correct scripts/tests/on-windows.txt").toEqual(running);
+  expect(ON_WINDOWS, "correct test/runner/on-windows.txt").toEqual(running);
 });
 
 it("runs a file that isn't listed only if the user names it", () => {

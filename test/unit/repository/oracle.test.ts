@@ -1,10 +1,10 @@
 // What test/nightly/oracle.test.ts counts as the same and as a difference, and its list compared with the document.
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { compareRefusals, compareTrees } from "../../../scripts/oracle/compare.mjs";
-import { DIFFERENCES, reasonOf } from "../../../scripts/oracle/differences.mjs";
-import { DOCUMENT, withList } from "../../../scripts/oracle/document.mjs";
-import { Names, refusal } from "../../../scripts/oracle/normalise.mjs";
+import { compareRefusals, compareTrees } from "../../support/oracle/compare.ts";
+import { DIFFERENCES, reasonOf } from "../../support/oracle/differences.ts";
+import { DOCUMENT, withList } from "../../support/oracle/document.ts";
+import { Names, refusal } from "../../support/oracle/normalise.ts";
 
 describe("the comparison with Docker", () => {
   it.each([
@@ -48,7 +48,7 @@ describe("the comparison with Docker", () => {
   });
 });
 
-describe("scripts/oracle/differences.md", () => {
+describe("test/support/oracle/differences.md", () => {
   it("is what the list says", async () => {
     await expect(withList(readFileSync(DOCUMENT, "utf8"))).toMatchFileSnapshot(DOCUMENT);
   });

@@ -2,7 +2,7 @@
 import { copyFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, expect, it, vi } from "vitest";
-import { thisSystem } from "../../../scripts/package-image.mjs";
+import { thisSystem } from "../../../scripts/package-image.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
 afterEach(() => vi.unstubAllEnvs());

@@ -1,10 +1,10 @@
-// What Debian's package needs (scripts/package.mjs), compared with what its programs are linked with.
+// What Debian's package needs (scripts/package.ts), compared with what its programs are linked with.
 // @needs weft binutils
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { depends } from "../../../scripts/package.mjs";
+import { depends } from "../../../scripts/package.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 
 const BUILD = join(ROOT, "build");

@@ -4,13 +4,13 @@ import { execFileSync } from "node:child_process";
 import { appendFileSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { dirname, extname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ACME_SOURCE, PATCHES } from "../../../scripts/release/caddy.mjs";
-import { shortName } from "../../../scripts/tests/areas.mjs";
-import { touchedBy } from "../../../scripts/tests/changed.mjs";
-import { Checkout, usedBy } from "../../../scripts/tests/checkout.mjs";
-import { declared, sourcesOf, testFiles } from "../../../scripts/tests/imports.mjs";
-import { substanceOf } from "../../../scripts/tests/substance.mjs";
+import { ACME_SOURCE, PATCHES } from "../../../scripts/release/caddy.ts";
 import { ROOT } from "../../../src/base/paths.ts";
+import { shortName } from "../../runner/areas.ts";
+import { touchedBy } from "../../runner/changed.ts";
+import { Checkout, usedBy } from "../../runner/checkout.ts";
+import { declared, sourcesOf, testFiles } from "../../runner/imports.ts";
+import { substanceOf } from "../../runner/substance.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
 const SLOW = testFiles().filter((file) => file.startsWith("test/nightly/"));
@@ -124,7 +124,7 @@ describe("--changed", () => {
   it("chooses the tests of the shipped Caddy for each file of its recipe and of src/doors", () => {
     const filesIn = (folder: string): string[] =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).flatMap((name) => (extname(name) ? join(folder, name) : []));
-    const paths = ["scripts/release/caddy.mjs", ...[PATCHES, ACME_SOURCE, "src/doors"].flatMap(filesIn)];
+    const paths = ["scripts/release/caddy.ts", ...[PATCHES, ACME_SOURCE, "src/doors"].flatMap(filesIn)];
     const tests = ["door-packaged-caddy", "door-transparent", "door-access-log"].map((name) => `test/nightly/${name}.test.ts`);
     expect(SLOW).toEqual(expect.arrayContaining(tests));
     expect(touchedBy(paths, tests).filter((one) => one.tests.length < tests.length)).toEqual([]);

@@ -4,13 +4,13 @@ import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { AREAS, areasOf } from "../../../scripts/tests/areas.mjs";
-import { allJobs, selected } from "../../../scripts/tests/jobs.mjs";
-import { runQueue } from "../../../scripts/tests/queue.mjs";
-import { DURATIONS, Results } from "../../../scripts/tests/results.mjs";
-import { shards } from "../../../scripts/tests/shards.mjs";
-import { verdict } from "../../../scripts/tests/verdict.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { AREAS, areasOf } from "../../runner/areas.ts";
+import { allJobs, selected } from "../../runner/jobs.ts";
+import { runQueue } from "../../runner/queue.ts";
+import { DURATIONS, Results } from "../../runner/results.ts";
+import { shards } from "../../runner/shards.ts";
+import { verdict } from "../../runner/verdict.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
 const JOBS = allJobs(false);
@@ -18,7 +18,7 @@ const namesOf = (jobs: readonly { name: string }[]): string[] => jobs.map(({ nam
 
 describe("the choice of files", () => {
   it("has an area for each file, and a file for each area", () => {
-    expect(namesOf(JOBS.filter(({ file }) => areasOf(file).length === 0)), "add these to scripts/tests/areas.mjs").toEqual([]);
+    expect(namesOf(JOBS.filter(({ file }) => areasOf(file).length === 0)), "add these to test/runner/areas.ts").toEqual([]);
     expect(new Set(JOBS.flatMap(({ file }) => areasOf(file)))).toEqual(new Set(Object.keys(AREAS)));
   });
 
@@ -61,7 +61,7 @@ describe("the choice of files", () => {
     [["--base", "main"], /add --changed/],
     [["--sharde"], /Unknown option '--sharde'.*--help/],
   ])("refuses %j", (argv, message) => {
-    const { status, stderr } = spawnSync(process.execPath, ["scripts/slow.mjs", "--list", ...argv], { cwd: ROOT, encoding: "utf8" });
+    const { status, stderr } = spawnSync(process.execPath, ["test/runner/slow.ts", "--list", ...argv], { cwd: ROOT, encoding: "utf8" });
     expect([status, stderr]).toEqual([1, expect.stringMatching(message)]);
   });
 });

@@ -5,13 +5,13 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join, relative } from "node:path";
 import { describe, expect, it } from "vitest";
-import { CONFINED } from "../../../scripts/tests/confinement.mjs";
-import { sourcesOf, testFiles } from "../../../scripts/tests/imports.mjs";
-import { needsOf, packagesFor, prerequisitesOf, projectOf, stagesFor, suiteOf } from "../../../scripts/tests/needs.mjs";
-import { LATEST_RELEASE } from "../../../scripts/tests/releases.mjs";
-import { Tally } from "../../../scripts/tests/tally.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
+import { CONFINED } from "../../runner/confinement.ts";
+import { sourcesOf, testFiles } from "../../runner/imports.ts";
+import { needsOf, packagesFor, prerequisitesOf, projectOf, stagesFor, suiteOf } from "../../runner/needs.ts";
+import { Tally } from "../../runner/tally.ts";
 import { temporaryFolder } from "../../support/folders.ts";
+import { LATEST_RELEASE } from "../../support/packages/releases.ts";
 
 const made = (file: string, env: Record<string, string> = {}): string[] => prerequisitesOf(file, env).map(({ name }) => name);
 const inSuite = (suite: string): string[] => testFiles().filter((file) => suiteOf(file) === suite);

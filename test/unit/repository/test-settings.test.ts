@@ -106,7 +106,7 @@ it.each([
 });
 
 it("shared code passes the settings in the table, and no others", () => {
-  const sources = sourcesIn("test/support", "scripts/demo", "scripts/oracle");
+  const sources = sourcesIn("test/support", "scripts/demo", "test/support/oracle");
   const passed = sources.flatMap(([name, code]) => settingsIn(code).map((setting) => `${name}: ${setting}`));
   const allowed = IN_SHARED_CODE.flatMap(({ settings, files }) => files.flatMap((name) => settings.map((one) => `${name}: ${one}`)));
   expect(passed.sort()).toEqual(allowed.sort());

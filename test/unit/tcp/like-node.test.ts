@@ -393,7 +393,7 @@ describe("TLS", () => {
     const { app, db } = lab();
     const listener = db.listen(443, tls.createServer(identity));
     async function eventsOfReset(secure: tls.TLSSocket, events: unknown[]): Promise<unknown[]> {
-      secure.on("error", ({ code }) => events.push(`TLS ${code}`)).resume();
+      secure.on("error", ({ code }: NodeJS.ErrnoException) => events.push(`TLS ${code}`)).resume();
       const [[accepted]] = await Promise.all([once(listener, "connection"), once(secure, "secureConnect")]);
       accepted.resetAndDestroy();
       events.push(await closed(secure));

@@ -3,7 +3,6 @@
 // @needs docker python3
 import { spawnSync } from "node:child_process";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { programEnvironment } from "../../../../scripts/oracle/packages.mjs";
 import { parseFilter } from "../../../../src/nat/iptables.ts";
 import { firewallsOf, isForFamily } from "../../../../src/nat/walker/firewalls.ts";
 import { addressIs, firstPacket, interfaceIs, numberIs, oneOf, type Packet } from "../../../../src/nat/walker/packet.ts";
@@ -18,6 +17,7 @@ import {
   SOURCES,
 } from "../../../support/firewalls/random-rules.ts";
 import { testNamespaces } from "../../../support/namespaces.ts";
+import { programEnvironment } from "../../../support/oracle/packages.ts";
 import { random } from "../../../support/random.ts";
 import { sampleRuns } from "../../../support/sample.ts";
 

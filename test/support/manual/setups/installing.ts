@@ -1,9 +1,9 @@
 // What tests prepare for the pages on installing and upgrading.
 // @needs release:latest
 import { expect } from "vitest";
-import { LATEST_RELEASE } from "../../../../scripts/tests/releases.mjs";
 import { earlierPackage, earlierWeft } from "../../packages/earlier.ts";
 import { VERSION } from "../../packages/release.ts";
+import { LATEST_RELEASE } from "../../packages/releases.ts";
 import { CLUSTER } from "./preparations.ts";
 import type { Setups } from "./setup.ts";
 

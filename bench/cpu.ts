@@ -1,0 +1,26 @@
+// CPU time of the whole machine, and of processes. The kernel's networking runs in softirqs that no process is charged for, so only
+// the machine's figure compares the two fairly. A daemon's own figure shows Weft's share.
+import { readdirSync, readFileSync } from "node:fs";
+
+const TICKS_PER_SECOND = 100; // USER_HZ, a constant for user space
+
+/** Returns the busy time of all cores since boot, in seconds. */
+export function machineSeconds() {
+  const [, ...fields] = (readFileSync("/proc/stat", "utf8").split("\n")[0] ?? "").trim().split(/\s+/).map(Number);
+  // user nice system idle iowait irq softirq steal
+  const [user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0] = fields;
+  return (user + nice + system + irq + softirq) / TICKS_PER_SECOND;
+}
+
+/** Returns the CPU time of a process's threads in seconds, with nanosecond resolution. */
+export function processSeconds(pid: number) {
+  let nanoseconds = 0;
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    try {
+      nanoseconds += Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8").split(" ")[0]);
+    } catch {
+      // the thread has ended since the folder was read
+    }
+  }
+  return nanoseconds / 1e9;
+}

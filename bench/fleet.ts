@@ -1,0 +1,70 @@
+// A daemon with many sandboxes. They are created and removed through the API, because 500 runs of the CLI would mostly measure Node's
+// start.
+//
+// Each daemon has its own host namespace and a new state directory.
+import { join } from "node:path";
+import { ROOT } from "../scripts/steps.mjs";
+import { lab, namespace, socketOf, startDaemon, weft } from "./topology.ts";
+
+export const NETWORKS = 5;
+
+/** How many concurrent calls a client with a pool makes. */
+export const POOL = 16;
+
+const host = (key: string) => `fleet-${key}`;
+
+export async function makeHost(key: string) {
+  await namespace(host(key));
+}
+
+/**
+ * Starts or restarts a host's daemon.
+ * @param more flags
+ */
+export const startIn = (key: string, more?: string[]) => startDaemon(host(key), null, more);
+
+/** Resolves when a host's daemon is ready. */
+export const serves = (key: string) => weft(host(key), ["status", "--wait", "15s"]);
+
+export const clientOf = async (key: string) => {
+  const { ApiClient } = await import(join(ROOT, "build/dist/src/api/client.js"));
+  return new ApiClient(socketOf(host(key)));
+};
+
+/** Creates a host with a daemon and its networks, without sandboxes. */
+export async function makeFleet(key: string) {
+  await makeHost(key);
+  const daemon = await startIn(key);
+  const client = await clientOf(key);
+  for (let n = 0; n < NETWORKS; n += 1) {
+    await client.call("network", "Create", { name: `bench-${n}`, driver: "bridge", ipam: [{ subnet: `10.${220 + n}.0.0/16` }] });
+  }
+  return {
+    daemon,
+    client,
+    end: async () => {
+      client.close();
+      await lab.end(daemon);
+      await lab.removeNamespaces([host(key)]);
+    },
+  };
+}
+
+export type Client = Awaited<ReturnType<typeof makeFleet>>["client"];
+
+/** Calls `work` for each item, `lanes` at a time. */
+export async function each<T>(items: T[], lanes: number, work: (item: T) => Promise<unknown>) {
+  const rest = items.values();
+  const lane = async () => {
+    for (const item of rest) await work(item);
+  };
+  await Promise.all(Array.from({ length: lanes }, lane));
+}
+
+export const namesOf = (count: number, prefix: string = "bench") => Array.from({ length: count }, (_, n) => `${prefix}-${n}`);
+
+/** Creates a sandbox with one network. */
+export const createSandbox = (client: Client, name: string) =>
+  client.call("sandbox", "Create", { name, attachments: [{ network: `bench-${Number(name.split("-").at(-1)) % NETWORKS}` }] });
+
+export const removeSandbox = (client: Client, sandbox: string) => client.call("sandbox", "Remove", { sandbox, force: false });

@@ -1,0 +1,33 @@
+// The path of an encrypted network where UDP is blocked, for the benchmarks `encrypted` and `links`. Only hosts of a cluster have it.
+import { inNamespace } from "../scripts/lab.ts";
+import { run } from "../scripts/steps.mjs";
+import type { Subject } from "./topology.ts";
+import { lab, namespace, startDaemon, twoHosts, weft } from "./topology.ts";
+
+const BLOCK_UDP =
+  "add table inet block; add chain inet block in { type filter hook input priority 0; }; add rule inet block in meta l4proto udp drop";
+
+/** Makes both hosts drop all UDP. */
+export async function blockUdp(prefix: string) {
+  for (const side of ["a", "b"]) await run(inNamespace(lab.namespacePath(prefix + side), ["nft", BLOCK_UDP]));
+}
+
+export async function tcpFallbackPair(prefix: string, net: string, createHosts: typeof twoHosts = twoHosts): Promise<Subject> {
+  const manager = `${prefix}a`;
+  const worker = `${prefix}b`;
+  await createHosts(prefix, net);
+  await blockUdp(prefix);
+  const daemons = [await startDaemon(manager, `${net}.1`), await startDaemon(worker, `${net}.2`)];
+  const token = (await weft(manager, ["cluster", "init", "-q", "--advertise-address", `${net}.1`])).trim();
+  await weft(manager, ["network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.213.2.0/24", "bench"]);
+  await weft(worker, ["cluster", "join", "--token", token, `${net}.1`]);
+  for (const [index, host] of [manager, worker].entries()) {
+    await namespace(`${host}1`);
+    const attach = `bench,ip=10.213.2.${11 + index}`;
+    await weft(host, ["sandbox", "create", "--netns", lab.namespacePath(`${host}1`), "--network", attach, `${host}1`]);
+  }
+  const client = lab.namespacePath(`${manager}1`);
+  const address = "10.213.2.12";
+  await run(inNamespace(client, ["ping", "-nq", "-c", "3", "-w", "30", address]));
+  return { key: "weft-tcp", title: "Weft overlay, encrypted, over TCP", client, server: lab.namespacePath(`${worker}1`), address, daemons };
+}

@@ -1,0 +1,28 @@
+// The clients and the framework of docs/program-clients.md. They are installed under build/partners.
+import { createHash } from "node:crypto";
+import { join } from "node:path";
+import { makeOnce } from "../../../scripts/make-once.mjs";
+import { ROOT, run } from "../../../scripts/steps.mjs";
+
+const PACKAGES = [
+  "pg@8.23.1",
+  "mysql2@3.27.0",
+  "ssh2@2.0.0",
+  "ws@8.23.4",
+  "axios@1.23.0",
+  "redis@6.4.0",
+  "ioredis@6.2.0",
+  "@grpc/grpc-js@1.14.7",
+  "prisma@7.2.0",
+  "@prisma/client@7.2.0",
+  "@prisma/adapter-pg@7.2.0",
+  "fastify@5.12.10",
+];
+
+/** Returns a folder whose node_modules has them. */
+export function programClientsFolder() {
+  const versions = createHash("sha256").update(PACKAGES.join()).digest("hex").slice(0, 8);
+  return makeOnce(join(ROOT, "build/partners", `program-clients-${versions}`), (made) =>
+    run(["npm", "install", "--prefix", made, "--ignore-scripts", "--no-audit", "--no-fund", ...PACKAGES]),
+  );
+}
