@@ -4,23 +4,23 @@
 // cores could, because tests also wait, and host tests most of all. `--no-file-parallelism` runs one.
 import { readFileSync } from "node:fs";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
+import { withSlashes } from "./scripts/steps.mjs";
 import { CONFINED, confinement } from "./test/runner/confinement.ts";
 import { testFiles } from "./test/runner/imports.ts";
 import { projectOf } from "./test/runner/needs.ts";
-import { COMPILED, compiledSources } from "./test/support/vitest/compiled-sources.ts";
 import { confinedPool } from "./test/support/vitest/confined-pool.ts";
 import { LongestFirst } from "./test/support/vitest/longest-first.ts";
 
 const { WEFT_TEST_FILES, WEFT_TEST_LIST } = process.env;
 /** test/runner/run-files.ts lists the files that this machine can run, and run-job.ts names one. vitest's arguments choose among them. */
 const FILES = (WEFT_TEST_LIST === undefined ? WEFT_TEST_FILES : readFileSync(WEFT_TEST_LIST, "utf8"))?.split(" ") ?? testFiles();
-const SETUP = ["environment", "undeclared", "equal-bytes"].map((name) => `test/support/vitest/${name}.ts`);
+const SETUP = ["compile-cache", "environment", "undeclared", "equal-bytes"].map((name) => `test/support/vitest/${name}.ts`);
 /** They create many short-lived objects. */
 const FOR_SIMULATIONS = ["--min-semi-space-size=32", "--max-semi-space-size=32"];
 /** These save CPU time, because V8's background threads have no idle core here. */
 const V8_FLAGS = ["--single-threaded-gc", "--no-turbo-inlining", "--no-flush-bytecode"];
-/** "short" in a whole run of `npm test`, and in the gate. */
-const length = process.env.WEFT_TEST_LENGTH;
+/** Node loads these itself. vitest would transform them for each file of host tests, and its getters would slow down simulations. */
+const LOADED_BY_NODE = new RegExp(`^${RegExp.escape(withSlashes(import.meta.dirname))}/(src|wasm/shared|scripts|test/runner)/`);
 
 const filesOf = (project: string): string[] => FILES.filter((file) => projectOf(file) === project);
 const IN_PROCESS = {
@@ -42,9 +42,8 @@ const unitProject = (name: string, loopback: { hasIpv6: boolean }): TestProjectI
 });
 
 export default defineConfig({
-  plugins: length === "short" ? [compiledSources(import.meta.dirname)] : [],
   test: {
-    server: { deps: { external: [COMPILED, /\/scripts\/.*\.(ts|mjs)$/] } },
+    server: { deps: { external: [LOADED_BY_NODE] } },
     globalSetup: ["test/global-setup.ts"],
     pool: "forks",
     // Files of one process share the modules that they import. Whatever a file changes for all of the process, it changes back.

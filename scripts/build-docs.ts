@@ -1,9 +1,13 @@
-// Makes the man pages in build/man from what the built CLI knows of itself: the definitions behind --help, and the daemon's settings. There
+// Makes the man pages in build/man from what the CLI knows of itself: the definitions behind --help, and the daemon's settings. There
 // is a page for Weft and one for each of its commands, as Docker and Podman have them.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import type { Command } from "commander";
+import { shortcutsText } from "../src/cli/arguments.ts";
+import { examplesOf } from "../src/cli/command.ts";
+import { type CliRun, programFor } from "../src/cli/index.ts";
+import { VERSION } from "../src/config/defaults.ts";
+import { SETTINGS } from "../src/config/schema.ts";
 import { ROOT } from "./steps.mjs";
 
 /** `date`: that of the version, so that equal sources make equal pages */
@@ -183,15 +187,12 @@ export async function manPages(source: Source): Promise<Record<string, string>> 
   return pages;
 }
 
-/** @param path below src */
-const built = (path: string) => import(pathToFileURL(join(ROOT, "build/dist/src", path)).href);
-
-if (process.argv[1] === import.meta.filename) {
-  const [{ programFor }, { examplesOf }, { shortcutsText }, { SETTINGS }, { VERSION }] = await Promise.all(
-    ["cli/index.js", "cli/command.js", "cli/arguments.js", "config/schema.js", "config/defaults.js"].map(built),
-  );
+if (import.meta.main) {
   const [, date = ""] = /^## \[\d.*\] - (\S+)$/m.exec(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8")) ?? [];
-  const pages = await manPages({ programFor, examplesOf, shortForms: shortcutsText(), settings: SETTINGS, version: VERSION, date });
+  // No command runs, so none needs a terminal or a daemon.
+  const definitions = (line: readonly string[]): Promise<Command> => programFor(line, {} as CliRun);
+  const shortForms = shortcutsText();
+  const pages = await manPages({ programFor: definitions, examplesOf, shortForms, settings: SETTINGS, version: VERSION, date });
   const folder = join(ROOT, "build/man");
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });

@@ -79,13 +79,6 @@ const STAGES: Stage[] = [
     command: ["node", "scripts/build-proto.ts"],
   },
   {
-    key: "dist",
-    name: "modules for tests and tools (tsc)",
-    inputs: ["src", "wasm/shared", "tsconfig.json", NPM_TOOLS],
-    outputs: ["build/dist/src/main.js"],
-    command: ["node", "node_modules/typescript/bin/tsc", "-p", "tsconfig.json", "--noCheck"],
-  },
-  {
     key: "bundle",
     name: "daemon, CLI and library (rolldown)",
     inputs: [

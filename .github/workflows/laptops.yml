@@ -35,4 +35,4 @@ jobs:
         if: matrix.node == 'latest'
         run: rustup target add wasm32-unknown-unknown
       - run: npm run demo
-      - run: npm test
+      - run: npm test -- --all

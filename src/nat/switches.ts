@@ -69,9 +69,11 @@ export function recorded(before: Values): Values {
   const values: Record<string, string> = { ...before };
   const isOn = before[IPV6_ALL] !== undefined;
   for (const name of configured("ipv6")) {
-    for (const of of [forwarding, acceptRa]) {
-      const found = readSwitch(of(name));
-      if (found !== null) values[of(name)] ??= isOn && (of === forwarding || found === ACCEPT_ALWAYS) ? before[of("default")]! : found;
+    for (const switchOf of [forwarding, acceptRa]) {
+      const found = readSwitch(switchOf(name));
+      if (found === null) continue;
+      const isInherited = isOn && (switchOf === forwarding || found === ACCEPT_ALWAYS);
+      values[switchOf(name)] ??= isInherited ? before[switchOf("default")]! : found;
     }
   }
   return values;

@@ -99,7 +99,7 @@ describe.each(FAMILIES)("by %s", (family) => {
 });
 
 it("goes on without CAP_NET_RAW, by what the kernel believes, and says so", () => {
-  const underlay = JSON.stringify(join(ROOT, "build/dist/src/ports/underlay.js"));
+  const underlay = JSON.stringify(join(ROOT, "src/ports/underlay.ts"));
   const script = `const { openUnderlay } = await import(${underlay});
     const warnings = [];
     const { fds, errorsFd } = await openUnderlay(null, "127.0.0.1", 48_765, 1, (message) => warnings.push(message));

@@ -56,7 +56,7 @@ test("a disk that fails refuses changes with the reason, harms nothing else, and
 });
 
 test("1,500 refused changes harm nothing", async () => {
-  const script = `import { openLmdbStore } from ${JSON.stringify(join(ROOT, "build/dist/src/store/lmdb.js"))};
+  const script = `import { openLmdbStore } from ${JSON.stringify(join(ROOT, "src/store/lmdb.ts"))};
     import { rmSync, writeFileSync } from "node:fs";
     const store = await openLmdbStore(${JSON.stringify(join(folder, "s.lmdb"))});
     const put = (value) => store.commit({ puts: [{ key: "a", value }] });

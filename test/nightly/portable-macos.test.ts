@@ -43,7 +43,7 @@ it("follows the DNS servers of a split VPN, unless the user names a file", async
 });
 
 it("passes npm test, which names what it has left out", { timeout: 40 * MINUTE_MS }, async () => {
-  const output = await must("npm", "test");
+  const output = await must("npm", "test", "--", "--all");
   expect(output).toMatch(/Not run, because they need Linux\n(?: {4}.*\n)*? {4}.*unit\/netns\/tcp-table/);
   expect(output).toMatch(/\n\d{4,} passed, 0 failed\n/);
 });

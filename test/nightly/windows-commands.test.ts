@@ -38,7 +38,7 @@ test("npm run build builds all but the addon", { timeout: 16 * MINUTE_MS }, asyn
 });
 
 test("npm test passes in every listed file, and names the rest", { timeout: 46 * MINUTE_MS }, async () => {
-  const output = await npm(["test"], 45 * MINUTE_MS);
+  const output = await npm(["test", "--", "--all"], 45 * MINUTE_MS);
   expect(output).toContain("Not run, because they need Linux");
   expect(output).toMatch(/^Files not run: \d+\n\d+ passed, 0 failed\n$/m);
   const report = readFileSync(windows.file(`${CHECKOUT}\\build\\test-report.json`), "utf8");

@@ -67,7 +67,7 @@ const SOURCES: Readonly<Record<string, RegExp>> = {
 
 /** For code that all features share: crashes, restarts, and clusters with the latest release. */
 const OF_SHARED_CODE = ["host", "versions"];
-const NOT_PRODUCT = /^(test|bench)\/|^\.|^scripts\/(tests?|oracle|slow|gate|coverage|bench|scan|lab|guest|leftovers)\b/;
+const NOT_PRODUCT = /^(test|bench)\/|^\.|^scripts\/(scan|lab)\b/;
 
 /**
  * Returns the areas of a file of the product, and none for any other file.

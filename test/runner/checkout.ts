@@ -7,6 +7,7 @@ import { createHash } from "node:crypto";
 import { lstatSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, StepError } from "../../scripts/steps.mjs";
+import { RECORD } from "./durations.ts";
 import { declared, sourcesOf } from "./imports.ts";
 import { DURATIONS } from "./results.ts";
 import { substanceOf } from "./substance.ts";
@@ -20,7 +21,7 @@ export const isDocument = (path: string) => /\.md$|^docs\//.test(path);
 
 /** Reports whether a file counts for every test. Any other counts only for the tests that import it or declare it. */
 export const isCommon = (path: string) =>
-  !isDocument(path) && path !== DURATIONS && !/^test\/.*\.ts$|^bench\/.*\.(mjs|ts)$|^\.(github|ci)\/|^biome\.json$/.test(path);
+  !isDocument(path) && path !== DURATIONS && path !== RECORD && !/^(test|bench)\/.*\.ts$|^\.(github|ci)\/|^biome\.json$/.test(path);
 
 /** Returns a function that reports whether a test imports or reads a file. */
 export function usedBy(file: string): (path: string) => boolean {

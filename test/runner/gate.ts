@@ -3,6 +3,8 @@
 // Tests that don't declare a need for root or namespaces run without TUN and privileges (test/runner/confinement.ts).
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { buildOnly, optimiseLess } from "../../scripts/build.ts";
@@ -12,11 +14,12 @@ import { ROOT, run, StepError, step } from "../../scripts/steps.mjs";
 import { provideTcpToolchain } from "../../scripts/tcp-toolchain.mjs";
 import { LATEST_RELEASE, requireCommit } from "../support/packages/releases.ts";
 import { nodeProgram } from "../support/programs/runtimes.ts";
+import { testAddon } from "./addon-tests.ts";
+import { longestFiles, RECORD, readDurations, writeDurations } from "./durations.ts";
 import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "./gate-extras.ts";
-import { testFiles } from "./imports.ts";
-import { longestFiles } from "./longest.ts";
-import { needsOf, packagesFor, stagesFor, suiteOf } from "./needs.ts";
-import { reportPath, runFiles, SHORT } from "./run-files.ts";
+import { needsOf, packagesFor, stagesFor } from "./needs.ts";
+import { durationsPath, runFiles, SHORT } from "./run-files.ts";
+import { filesOf } from "./suites.ts";
 import { Tally } from "./tally.ts";
 
 const CLIPPY = "cargo clippy --quiet --release --locked";
@@ -73,19 +76,25 @@ async function testOldestNode() {
   await runFiles(tally, "oldest-node", libraryTests(), { env: SHORT, node, isConfined: true });
 }
 
+function recordDurations(): void {
+  const ofRuns = ["test", "gate"].map(durationsPath).filter(existsSync).map(readDurations);
+  const durations = Object.assign({}, ...ofRuns);
+  writeDurations(join(ROOT, "build/durations.json"), durations);
+  console.log(`${longestFiles(durations)}\nTo record these: cp build/durations.json ${RECORD}`);
+}
+
 /** Downloads wait for the network, and host tests for timers, so other work runs beside them. */
 async function main() {
   if (process.argv.length > 2) throw new StepError("the gate takes no arguments: choose tests with `npm test -- FILE`");
   optimiseLess();
   await provide({ privileged: true, compilers: false, packages: { git: "git" } });
   await step("git history", () => requireCommit(LATEST_RELEASE));
-  const files = [...testFiles().filter((file) => suiteOf(file) === "gate"), ...chooseCaddy()];
+  const files = [...filesOf("gate"), ...chooseCaddy()];
   const needs = files.flatMap(needsOf);
   const rust = provideTcpToolchain();
   rust.catch(() => {}); // its step reports a failure
-  // Only one process at a time can install packages. `npm test` finds its own, so the others can be installed while it builds.
-  const quick = testFiles().filter((file) => suiteOf(file) === "quick");
-  await setup({ packages: packagesFor(quick.flatMap(needsOf)) });
+  // These confine the tests of `npm test`. The other packages are installed while it runs.
+  await setup({ packages: { iproute2: "ip", "util-linux": "nsenter" } });
   const installed = debianPackages({ ...packagesFor(needs), ...(onPath("gofmt") ? {} : { "golang-go": "gofmt" }) });
 
   const preparing = (kind: string) => [process.execPath, "test/runner/prepare.ts", kind, ...files];
@@ -95,13 +104,14 @@ async function main() {
   await npmTest();
   await step("Debian packages for the other tests", () => installed);
   await buildOnly(stagesFor(needs));
+  await testAddon(tally);
   // Earlier versions copy cargo's folder, so clippy must wait for them.
   await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
   await testOldestNode();
   await step("downloads for the tests", () => downloaded.then(() => "ready"));
   await runFiles(tally, "gate", files, { env: SHORT, isConfined: true });
-  for (const name of ["test", "gate"]) console.log(longestFiles(reportPath(name)));
+  recordDurations();
   for (const [at, name] of Object.keys(LINTS).entries()) await tally.check(`lint: ${name}`, async () => linted[at]);
 }
 

@@ -3,7 +3,7 @@
 //   // @needs addon openssl partner:door:newest
 //
 // A word is a row of NAMED, a Debian package of TEST_PACKAGES, or a download or build of prerequisites.ts. Folders add their own.
-// The needs also decide which command runs a test (`suiteOf`).
+// The needs also decide which command runs a test (suites.ts).
 import { DEMO_PACKAGES, TEST_PACKAGES } from "../../scripts/setup.ts";
 import { StepError } from "../../scripts/steps.mjs";
 import { declared } from "./imports.ts";
@@ -13,6 +13,7 @@ import { prerequisitesNamed } from "./prerequisites.ts";
 /** `npm test` installs none of these. */
 const LARGE = ["chromium", "qemu-system-x86", "qemu-system-arm"];
 const FOR_GATE = ["root", ...LARGE, "tshark", "zsh", "fish"];
+const WITH_NODE = ["linux", "ipv6", "engine", "bundle", "map-page", "portable"];
 const NETWORK_TOOLS = [...Object.keys(DEMO_PACKAGES), "procps"];
 
 /** `stages` are those of scripts/build.ts. */
@@ -34,13 +35,11 @@ const NAMED: Readonly<Record<string, { also?: string[]; stages?: string[] }>> = 
   tcp: { stages: ["tcp"] },
   /** The bundled JavaScript. */
   bundle: { stages: ["bundle"] },
-  /** The modules in build/dist, for scripts that a test starts. */
-  dist: { stages: ["dist"] },
   "map-page": { stages: ["map"] },
   /** The portable daemon, the CLI and the library. */
   portable: { also: ["engine", "bundle", "map-page"] },
   /** The whole product. */
-  weft: { also: ["portable", "addon", "dist"], stages: ["bill", "man"] },
+  weft: { also: ["portable", "addon"], stages: ["bill", "man"] },
   sender: { also: ["cargo", "gcc", "libc6-dev"], stages: ["sender"] },
   vectors: { also: ["cargo"], stages: ["vectors"] },
 };
@@ -73,11 +72,11 @@ export function needsOf(file: string): string[] {
   return withImplied([...own, ...ofFolder(file, own)]);
 }
 
-/** Returns what runs a file: `npm test`, the rest of .ci/run, or `npm run slow`. */
-export function suiteOf(file: string): "quick" | "gate" | "slow" {
-  if (file.startsWith("test/nightly/")) return "slow";
-  return needsOf(file).every((word) => isPlain(word) && !FOR_GATE.includes(word)) ? "quick" : "gate";
-}
+/** Reports whether a file needs no download, no large package and not the machine's own root. `npm test -- --all` runs these. */
+export const isSelfContained = (file: string): boolean => needsOf(file).every((word) => isPlain(word) && !FOR_GATE.includes(word));
+
+/** Reports whether Node and npm are enough to build and run a file. */
+export const needsOnlyNode = (file: string): boolean => needsOf(file).every((word) => WITH_NODE.includes(word));
 
 /** Returns a file's project in vitest.config.ts. */
 export function projectOf(file: string): "host" | "kernel" | "unit" | "unit-ipv6" {

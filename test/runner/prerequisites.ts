@@ -2,12 +2,17 @@
 //
 // A test gets such a thing by calling a function, which makes it if it is missing. It also declares the need (needs.ts), so that the
 // thing is made before the test starts: with progress, one at a time, and outside of the test's time limits.
+//
+// This file is loaded before node_modules and the generated sources exist. Helpers that need these are imported late.
 
 import { siteTools } from "../../scripts/site/tools.ts";
 import { ROOT, report, step } from "../../scripts/steps.mjs";
+import type { ImageName } from "../support/apps/images.ts";
 import { guestKernel, oldestKernel } from "../support/machines/guest-kernel.ts";
+import type { KernelSuite } from "../support/machines/stock-kernels.ts";
 import { buildMoby } from "../support/oracle/engines.ts";
 import { composePackages, dockerPackages } from "../support/oracle/packages.ts";
+import type { Edition, PartnerName } from "../support/packages/partners.ts";
 import { LATEST_RELEASE } from "../support/packages/releases.ts";
 import { pythonGrpcFolder, testcontainersFolder } from "../support/programs/api-clients.ts";
 import { bundlersFolder } from "../support/programs/bundlers.ts";
@@ -23,7 +28,7 @@ import { nodeProgram, otherRuntimes } from "../support/programs/runtimes.ts";
 import { socketIoFolder } from "../support/programs/socket-io.ts";
 import { sshServer } from "../support/programs/ssh-server.ts";
 import { windowsSsh } from "../support/programs/windows-ssh.ts";
-import { importSupport } from "./import-support.ts";
+import type { Suite } from "../support/stock/stock-systems.ts";
 
 export interface Prerequisite {
   name: string;
@@ -36,12 +41,6 @@ export interface Prerequisite {
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Calls a function of test/support. */
-async function support(file: string, name: string, ...values: string[]) {
-  const [module] = await importSupport(file);
-  await module?.[name](...values);
-}
-
 /** By their words. */
 const FIXED: Readonly<Record<string, Prerequisite>> = {
   kernel: { name: "Debian's kernel", seconds: 20, make: () => guestKernel() },
@@ -49,7 +48,7 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
   "oldest-nftables": {
     name: "the oldest nftables",
     seconds: 15,
-    make: () => support("firewalls/oldest-nftables.ts", "oldestNftables"),
+    make: () => import("../support/firewalls/oldest-nftables.ts").then(({ oldestNftables }) => oldestNftables()),
   },
   etcd: { name: "etcd", seconds: 5, make: etcdServer },
   sshd: { name: "OpenSSH's server", seconds: 10, make: sshServer },
@@ -62,27 +61,35 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
   "package-managers": {
     name: "npm, pnpm and Yarn",
     seconds: 30,
-    make: () => support("packages/package-managers.ts", "packageManagers"),
+    make: () => import("../support/packages/package-managers.ts").then(({ packageManagers }) => packageManagers()),
   },
   "mocking-tools": { name: "jest, nock and msw", seconds: 40, make: mockingTools },
   "site-tools": { name: "the site's generator", seconds: 15, make: siteTools },
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },
   "python-grpc": { name: "gRPC for Python", seconds: 20, make: pythonGrpcFolder },
   "windows-ssh": { name: "a stand-in for ssh.exe", seconds: 30, make: windowsSsh },
-  wine: { name: "Wine 10 and Windows' Node 24", seconds: 180, make: () => support("windows/wine-system.ts", "wineSystem") },
-  "wine-packages": { name: "npm packages for Windows", seconds: 20, make: () => support("windows/checkout.ts", "windowsPackages") },
+  wine: {
+    name: "Wine 10 and Windows' Node 24",
+    seconds: 180,
+    make: () => import("../support/windows/wine-system.ts").then(({ wineSystem }) => wineSystem()),
+  },
+  "wine-packages": {
+    name: "npm packages for Windows",
+    seconds: 20,
+    make: () => import("../support/windows/checkout.ts").then(({ windowsPackages }) => windowsPackages()),
+  },
   docker: { name: "Docker", seconds: 15, make: dockerPackages },
   compose: { name: "Docker Compose", seconds: 5, make: composePackages },
   "debian-package": {
     name: "Weft's Debian package",
     seconds: 30,
     needsBuild: true,
-    make: () => support("packages/debian-package.ts", "debianPackage"),
+    make: () => import("../support/packages/debian-package.ts").then(({ debianPackage }) => debianPackage()),
   },
   "caddy-package": {
     name: "the package weft-caddy (Go)",
     seconds: 240,
-    make: () => support("packages/caddy-package.ts", "caddyPackage"),
+    make: () => import("../support/packages/caddy-package.ts").then(({ caddyPackage }) => caddyPackage()),
   },
   cnitool: { name: "cnitool (Go)", seconds: 20, make: cniTool },
   grpcurl: { name: "grpcurl (Go)", seconds: 90, make: grpcurlFolder },
@@ -97,9 +104,13 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
   "release-files": {
     name: "a release of the last commit",
     seconds: 600,
-    make: () => support("packages/release.ts", "releaseOf", ROOT),
+    make: () => import("../support/packages/release.ts").then(({ releaseOf }) => releaseOf(ROOT)),
   },
-  "arm64-disk": { name: "Debian for arm64", seconds: 600, make: () => support("machines/arm64-guest.ts", "arm64Disk") },
+  "arm64-disk": {
+    name: "Debian for arm64",
+    seconds: 600,
+    make: () => import("../support/machines/arm64-guest.ts").then(({ arm64Disk }) => arm64Disk()),
+  },
 };
 
 const MOBY: Prerequisite = { name: "the newest Docker (Go)", seconds: 600, make: buildMoby };
@@ -113,7 +124,7 @@ export const nodeVersion = (major: number): Prerequisite => ({
 const partner = (name: string, edition: string): Prerequisite => ({
   name: `${name} (${edition})`,
   seconds: 30,
-  make: () => support("packages/partners.ts", "unpackPartner", name, edition),
+  make: () => import("../support/packages/partners.ts").then(({ unpackPartner }) => unpackPartner(name as PartnerName, edition as Edition)),
 });
 
 /** Words with a value, as in `stock:trixie`. */
@@ -121,7 +132,7 @@ const WITH_VALUE: Readonly<Record<string, (value: string, env: Environment) => P
   /** `latest`, or its commit for a test that is about this release, and has to change with the next one. */
   release(value) {
     if (value !== "latest" && value !== LATEST_RELEASE) return undefined;
-    const make = () => support("packages/earlier.ts", "earlierWeft", LATEST_RELEASE);
+    const make = () => import("../support/packages/earlier.ts").then(({ earlierWeft }) => earlierWeft(LATEST_RELEASE));
     return [{ name: `Weft ${LATEST_RELEASE}`, seconds: 60, needsBuild: true, make }];
   },
   /** NAME:EDITION, or NAME for the edition of WEFT_PARTNERS, if that is set. */
@@ -133,13 +144,23 @@ const WITH_VALUE: Readonly<Record<string, (value: string, env: Environment) => P
     {
       name: `a stock system (${suite})`,
       seconds: suite === "current" ? 480 : 60,
-      make: () => support("stock/stock-systems.ts", "stockSystem", suite),
+      make: () => import("../support/stock/stock-systems.ts").then(({ stockSystem }) => stockSystem(suite as Suite)),
     },
   ],
   kernel: (suite) => [
-    { name: `the kernel of ${suite}`, seconds: 40, make: () => support("machines/stock-kernels.ts", "stockKernel", suite) },
+    {
+      name: `the kernel of ${suite}`,
+      seconds: 40,
+      make: () => import("../support/machines/stock-kernels.ts").then(({ stockKernel }) => stockKernel(suite as KernelSuite)),
+    },
   ],
-  image: (name) => [{ name: `the image ${name}`, seconds: 30, make: () => support("apps/images.ts", "imageFolder", name) }],
+  image: (name) => [
+    {
+      name: `the image ${name}`,
+      seconds: 30,
+      make: () => import("../support/apps/images.ts").then(({ imageFolder }) => imageFolder(name as ImageName)),
+    },
+  ],
 };
 
 /** @returns undefined: there is no such word */

@@ -11,12 +11,16 @@ import type { Tally } from "./tally.ts";
 import { verdict } from "./verdict.ts";
 
 export const VITEST = "node_modules/vitest/vitest.mjs";
+const DURATIONS_REPORTER = "./test/support/vitest/durations-reporter.ts";
 
 /** The sizes of a whole run. WEFT_FUZZ counts frames for each fuzzed part of the engine, and `npm run nightly` uses millions. */
 export const SHORT = { WEFT_FUZZ: process.env.WEFT_FUZZ ?? "30000", WEFT_TEST_LENGTH: "short" };
 
 /** Returns where vitest reports on the run with this name. */
-export const reportPath = (name: string) => join(ROOT, `build/${name}-report.json`);
+const reportPath = (name: string): string => join(ROOT, `build/${name}-report.json`);
+
+/** Returns where the run with this name leaves the durations of its files. */
+export const durationsPath = (name: string): string => join(ROOT, `build/${name}-durations.json`);
 
 /**
  * @param name of the report, build/NAME-report.json, which also has each test's duration
@@ -45,13 +49,13 @@ export async function runFiles(
   },
 ) {
   const report = reportPath(name);
-  rmSync(report, { force: true });
+  for (const path of [report, durationsPath(name)]) rmSync(path, { force: true });
   const runId = randomUUID();
   // Windows limits a variable to 32,767 characters.
   const list = join(ROOT, `build/test-files-${runId}.txt`);
   writeFileSync(list, files.join(" "));
   const before = hostState();
-  const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
+  const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`, `--reporter=${DURATIONS_REPORTER}`];
   const [program = "", ...argv] = [...prefix, node ?? process.execPath, VITEST, "run", ...reporters, ...words];
   const child = spawn(program, argv, {
     cwd: ROOT,
@@ -62,6 +66,7 @@ export async function runFiles(
       [CONFINED]: isConfined ? "1" : "0",
       WEFT_BUILT: "1",
       WEFT_TEST_RUN: runId,
+      WEFT_TEST_DURATIONS: durationsPath(name),
       WEFT_TEST_LIST: list,
     },
     stdio: ["ignore", "inherit", "inherit"],

@@ -1,5 +1,5 @@
 // A data path in its own process, for tests that kill it. It declares what it is sent.
-import { WeftDatapath } from "../../../build/dist/src/datapath/datapath.js";
+import { WeftDatapath } from "../../../src/datapath/datapath.ts";
 
 process.on("message", async ({ stateDir, declarations }) => {
   const datapath = new WeftDatapath();

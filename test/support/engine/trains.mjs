@@ -1,7 +1,7 @@
 // Sends trains of datagrams (UDP_SEGMENT) by the poller in a virtual machine, which runs the built code. Arguments, repeated: this host's
 // address, and the peer's as 32 hexadecimal digits. Prints the result of each train.
-import { native } from "../../../build/dist/src/ports/native.js";
-import * as abi from "../../../build/dist/wasm/shared/abi.js";
+import { native } from "../../../src/ports/native.ts";
+import * as abi from "../../../wasm/shared/abi.ts";
 
 const [TX_RING, PEER, IOVECS, PAYLOAD, ARENA, LENGTH] = [0x2000, 0x1000, 0x4000, 0x8000, 0x20000, 0x80000];
 const SEGMENT = 1000;

@@ -10,6 +10,7 @@ import { run } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 
 export type Edition = "debian12" | "newest";
+export type PartnerName = keyof typeof PARTNERS;
 
 interface Source {
   /** The last suite that has a package wins. */
@@ -143,7 +144,7 @@ export async function unpackPackages(folder: string, source: Source, architectur
  * Returns a folder like /usr with the partner and all its dependencies, so nothing depends on the machine's packages. Mount it over /usr in
  * a namespace: programs and libraries of different versions can't be mixed.
  */
-export async function unpackPartner(name: keyof typeof PARTNERS, edition: Edition): Promise<string> {
+export async function unpackPartner(name: PartnerName, edition: Edition): Promise<string> {
   const folder = join(ROOT, "build/partners", `${name}-${edition}`);
   if (existsSync(folder)) return join(folder, "usr");
   const unfinished = `${folder}.${process.pid}`;

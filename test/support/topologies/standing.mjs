@@ -1,6 +1,6 @@
 // Asks hosts of a cluster which rows they have, by the identity that it is sent, and prints for each the answer or the refusal.
 import { text } from "node:stream/consumers";
-import { connectPeer } from "../../../build/dist/src/api/hosts/client.js";
+import { connectPeer } from "../../../src/api/hosts/client.ts";
 
 const { places, identity } = JSON.parse(await text(process.stdin));
 for (const place of places) {

@@ -2,8 +2,8 @@
 // machine with the built code.
 import { readSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
-import { ParentFilters } from "../../../build/dist/src/datapath/macvlan-parents.js";
-import { openPacketPort } from "../../../build/dist/src/ports/packet.js";
+import { ParentFilters } from "../../../src/datapath/macvlan-parents.ts";
+import { openPacketPort } from "../../../src/ports/packet.ts";
 
 const VNET_HEADER_BYTES = 10;
 const ports = [

@@ -1,45 +1,22 @@
 // The order of test files. In a fresh clone, vitest knows no durations and starts large files first. A short file that takes minutes
 // would then run last, while the other workers are idle.
-import { basename } from "node:path";
+import { relative } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
+import { ROOT, withSlashes } from "../../../scripts/steps.mjs";
+import { recordedSeconds } from "../../runner/durations.ts";
 
-/** The host tests that take a minute or more, the longest first. */
-const LONGEST = [
-  "journey",
-  "docker-ports",
-  "sleep",
-  "datapath",
-  "second-port",
-  "faults",
-  "domains",
-  "cluster",
-  "routed",
-  "ufw",
-  "forwarding",
-  "door-guards",
-  "fast-path-docker",
-  "limits",
-  "two-hosts",
-];
+/** Each project runs in one piece, because its files share processes. The last one has short files, which fill the gaps at the end. */
+const PROJECTS = ["host", "kernel", "unit-ipv6", "unit"];
+/** Each new engine causes a full garbage collection, which is quick while little code is loaded. */
+const WITH_ENGINES = /\/test\/(datapath|fuzz|unit\/datapath|unit\/wasm)\//;
 
-/**
- * Unit tests come last, because most take less than a second, and each project in one piece, because its files share processes. The
- * engine's are first among them: each new engine causes a full garbage collection, which is quick while little code is loaded.
- * Simulations and portable hosts are the longest.
- */
-function rankOf({ moduleId, project }: TestSpecification): number {
-  if (project.name === "kernel") return LONGEST.length + 4;
-  if (project.name === "unit-ipv6") return LONGEST.length + 5;
-  if (project.name === "unit") {
-    const hasEngines = /\/test\/(datapath|fuzz|unit\/datapath|unit\/wasm)\//.test(moduleId);
-    return LONGEST.length + (hasEngines ? 1 : /\/test\/(sim|property|portable)\//.test(moduleId) ? 2 : 3);
-  }
-  const at = LONGEST.indexOf(basename(moduleId, ".test.ts"));
-  return at < 0 ? LONGEST.length : at;
-}
+const projectRank = ({ project }: TestSpecification): number => PROJECTS.indexOf(project.name);
+const engineRank = ({ moduleId }: TestSpecification): number => (WITH_ENGINES.test(moduleId) ? 0 : 1);
+const secondsOf = ({ moduleId }: TestSpecification): number => recordedSeconds(withSlashes(relative(ROOT, moduleId))) ?? 0;
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    return (await super.sort(files)).toSorted((a, b) => rankOf(a) - rankOf(b));
+    const bySize = await super.sort(files);
+    return bySize.toSorted((a, b) => projectRank(a) - projectRank(b) || engineRank(a) - engineRank(b) || secondsOf(b) - secondsOf(a));
   }
 }

@@ -1,5 +1,5 @@
 // The daemon's log if stderr can't be written. Each case is a process whose stderr is what a daemon may get.
-// @needs addon dist util-linux
+// @needs addon util-linux
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,12 +19,12 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 /** Logs as a daemon does. `body` has `log`, `say`, which prints to stdout, and `drain`, which waits for the thread that writes. */
 function logging(body: string, stderr: "pipe" | number, by: readonly string[] = []): ChildProcess {
-  const module = (path: string): string => JSON.stringify(pathToFileURL(`${ROOT}/build/dist/src/${path}`));
+  const module = (path: string): string => JSON.stringify(pathToFileURL(`${ROOT}/src/${path}`));
   const program = `
     import { writeSync } from "node:fs";
-    import { createLogger } from ${module("base/log.js")};
-    import { stderrSink } from ${module("daemon/stderr.js")};
-    import { native } from ${module("ports/native.js")};
+    import { createLogger } from ${module("base/log.ts")};
+    import { stderrSink } from ${module("daemon/stderr.ts")};
+    import { native } from ${module("ports/native.ts")};
     const log = createLogger({ level: "info", format: "json", to: stderrSink() });
     const say = (value) => writeSync(1, value + "\\n");
     const drain = () => native().flushLog(20_000);

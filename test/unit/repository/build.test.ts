@@ -11,7 +11,7 @@ import { temporaryFolder } from "../../support/folders.ts";
 import { wording } from "../../support/wording.ts";
 
 const PORTABLE = ["bundle", "map", "proto"];
-const WITHOUT_ADDON = ["bundle", "docs", "map", "proto", "tsc", "wasm release", "wasm tests"];
+const WITHOUT_ADDON = ["bundle", "docs", "map", "proto", "wasm release", "wasm tests"];
 const TCP_OUTPUTS = ALL_STAGES.find(({ key }) => key === "tcp")!.outputs;
 
 class Checkout {
@@ -25,7 +25,7 @@ class Checkout {
     for (const name of ["package-lock.json", "node_modules/.package-lock.json"]) this.write(name, '{ "packages": {} }');
     for (const path of ALL_STAGES.flatMap(({ outputs }) => outputs)) this.write(path, "");
     // The stages start `node`, which is the only program in PATH.
-    const note = `name=\${1##*[/-]}; [ "$2" = -p ] && set --; echo "\${name%.*}" $2 >>${this.root}/calls`;
+    const note = `name=\${1##*[/-]}; echo "\${name%.*}" $2 >>${this.root}/calls`;
     const tcp = `[ -e offline ] && exit 1; for path in ${TCP_OUTPUTS.join(" ")}; do : >$path; done`;
     this.program("node", `${note}; case $1 in *tcp*) ${tcp};; esac`);
   }

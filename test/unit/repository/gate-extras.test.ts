@@ -4,7 +4,8 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
 import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "../../runner/gate-extras.ts";
-import { needsOf, suiteOf } from "../../runner/needs.ts";
+import { needsOf } from "../../runner/needs.ts";
+import { suiteOf } from "../../runner/suites.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 
 it("finds committed, uncommitted and new files of Caddy's recipe and the door, and no others", () => {

@@ -1,12 +1,12 @@
-// Which tests `npm test` runs on Windows, and how it names the many others.
+// Which tests `npm test -- --all` runs on Windows, and how it names the many others.
 import { expect, it } from "vitest";
 import { testFiles } from "../../runner/imports.ts";
-import { suiteOf } from "../../runner/needs.ts";
+import { isSelfContained } from "../../runner/needs.ts";
 import { ON_WINDOWS, whyNotOnWindows } from "../../runner/on-windows.ts";
 import { Tally } from "../../runner/tally.ts";
 
 it("lists, in their order, only files that exist and can run there", () => {
-  const running = testFiles().filter((file) => suiteOf(file) === "quick" && whyNotOnWindows(file, { isNamed: false }) === null);
+  const running = testFiles().filter((file) => isSelfContained(file) && whyNotOnWindows(file, { isNamed: false }) === null);
   expect(ON_WINDOWS, "correct test/runner/on-windows.txt").toEqual(running);
 });
 

@@ -7,14 +7,15 @@ import { join, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { CONFINED } from "../../runner/confinement.ts";
+import { RECORDED } from "../../runner/durations.ts";
 import { sourcesOf, testFiles } from "../../runner/imports.ts";
-import { needsOf, packagesFor, prerequisitesOf, projectOf, stagesFor, suiteOf } from "../../runner/needs.ts";
+import { isSelfContained, needsOf, packagesFor, prerequisitesOf, projectOf, stagesFor } from "../../runner/needs.ts";
+import { filesOf, suiteOf } from "../../runner/suites.ts";
 import { Tally } from "../../runner/tally.ts";
 import { temporaryFolder } from "../../support/folders.ts";
 import { LATEST_RELEASE } from "../../support/packages/releases.ts";
 
 const made = (file: string, env: Record<string, string> = {}): string[] => prerequisitesOf(file, env).map(({ name }) => name);
-const inSuite = (suite: string): string[] => testFiles().filter((file) => suiteOf(file) === suite);
 
 it("has no unit test that needs root", () => {
   const privileged = (file: string): boolean =>
@@ -54,7 +55,7 @@ it("makes only the stock systems that a test boots", () => {
 });
 
 it("compiles no Go for the gate, and only the latest release", () => {
-  const names = new Set(inSuite("gate").flatMap((file) => made(file, { WEFT_TEST_CADDY: "debian" })));
+  const names = new Set(filesOf("gate").flatMap((file) => made(file, { WEFT_TEST_CADDY: "debian" })));
   expect([...names].filter((name) => /\(Go\)|^Weft /.test(name))).toEqual([`Weft ${LATEST_RELEASE}`]);
   expect(made("test/nightly/journey-tutorial.test.ts")).toContain("the package weft-caddy (Go)");
 });
@@ -82,7 +83,7 @@ it.each(["tshrak", "release:12345678", "stok:trixie"])("refuses the need %s", (w
 });
 
 it("knows every need of the slow suite", () => {
-  expect(() => inSuite("slow").map(needsOf)).not.toThrow();
+  expect(() => filesOf("slow").map(needsOf)).not.toThrow();
 });
 
 it("keeps a test from running a program that it hasn't declared", () => {
@@ -109,8 +110,24 @@ describe("npm test", () => {
   it("has real traffic for the core, and all tests of the engine, of properties and of simulations", () => {
     const core = ["bridge", "dns", "overlay", "policies", "service"].map((name) => `test/e2e/${name}.test.ts`);
     const inMemory = testFiles().filter((file) => /^test\/(datapath|property|sim)\//.test(file));
-    const left = [...core, ...inMemory].filter((file) => suiteOf(file) !== "quick");
+    const left = [...core, ...inMemory].filter((file) => !isSelfContained(file));
     expect(left, "these have gained a need that only the gate meets").toEqual([]);
+  });
+
+  it("builds nothing with cargo and installs no package without --all, and still has encrypted traffic", () => {
+    const needs = filesOf("quick").flatMap(needsOf);
+    expect(stagesFor(needs)).toEqual(new Set(["proto", "wasm", "wasm-tests", "bundle", "map"]));
+    expect(packagesFor(needs)).toEqual({});
+    expect(filesOf("quick")).toEqual(expect.arrayContaining(["test/portable/cluster.test.ts", "test/portable/demo.test.ts"]));
+  });
+
+  it("leaves long files to the gate, and has new ones", () => {
+    expect([suiteOf("test/unit/controller/crash.test.ts"), suiteOf("test/unit/new.test.ts")]).toEqual(["gate", "quick"]);
+  });
+
+  it("has recorded durations only of the gate's files", () => {
+    const files = new Set([...filesOf("quick"), ...filesOf("gate")]);
+    expect([...new Set(Object.keys(RECORDED)).difference(files)], "rename or remove these in test/durations.json").toEqual([]);
   });
 
   it.each([
