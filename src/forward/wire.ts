@@ -7,8 +7,8 @@
 //   END       the sender has no more data for the channel
 //   RESET     the connection broke
 //
-// HTTP/2 could do the same, but not Node 20's. A stream that is reset during a write may never close, a server ends the session after about
-// 1,000 resets by its client, and the process can abort if data arrives while a session closes.
+// HTTP/2 could do the same, but laptops and hosts are upgraded separately, and all releases speak these frames. By default, Node's HTTP/2
+// server also ends the session after about 1,000 resets by its client, and here each broken connection is one.
 import { EventEmitter } from "node:events";
 import { Duplex, type Readable, type Writable } from "node:stream";
 
