@@ -1,5 +1,8 @@
 // Parses users' YAML in linear time. The library would compare each key of a map with all earlier ones, and search the document for the
-// anchor of each alias. One pass over the document does both here. The library is large, so import this file only when it is needed.
+// anchor of each alias, which takes over a second for 30 KB. One pass over the document does both here.
+//
+// The library's limit of 100 uses of an anchor refuses large Compose files, so aliases are limited by the length of the expanded text.
+// The library is large, so import this file only when it is needed.
 import {
   type Alias,
   type Document,
@@ -15,6 +18,9 @@ import {
   type YAMLMap,
 } from "yaml";
 
+/** Aliases may add this many times a document's length. */
+const GROWTH_MAX = 100;
+
 /** Throws an error whose message is one line, and says where the first mistake is. */
 export function yamlDocuments(text: string, options: DocumentOptions & SchemaOptions = {}): Document[] {
   const lineCounter = new LineCounter();
@@ -27,10 +33,17 @@ export function yamlDocuments(text: string, options: DocumentOptions & SchemaOpt
     const [error] = document.errors;
     if (error !== undefined) throw mistake(error.message, error.pos[0]);
     const anchors = new Map<string, Node>();
+    // The characters that aliases add to the document, and to each node in it.
+    const added = new Map<unknown, number>();
+    const isExcessive = (): boolean => added.get(document)! > GROWTH_MAX * lengthOf(document);
     visit(document, {
-      Node(_, node) {
-        if (isAlias(node)) bind(node, anchors.get(node.source));
-        else if (node.anchor) anchors.set(node.anchor, node);
+      Node(_, node, ancestors) {
+        if (isAlias(node)) {
+          const anchored = anchors.get(node.source);
+          bind(node, anchored, isExcessive);
+          const length = anchored && ancestors.includes(anchored) ? Infinity : lengthOf(anchored) + (added.get(anchored) ?? 0);
+          for (const ancestor of ancestors) added.set(ancestor, (added.get(ancestor) ?? 0) + length);
+        } else if (node.anchor) anchors.set(node.anchor, node);
         const repeated = isMap(node) ? repeatedKey(node) : undefined;
         if (repeated !== undefined) throw mistake("Map keys must be unique", repeated.range?.[0] ?? 0);
       },
@@ -56,10 +69,16 @@ function repeatedKey({ items }: YAMLMap): Node | undefined {
   return undefined;
 }
 
-/** Leaves the library only this node to search. It still counts the aliases, and refuses a document that they would blow up. */
-function bind(alias: Alias, anchored: Node | undefined): void {
+const lengthOf = (node: Node | Document | undefined): number => (node?.range ? node.range[1] - node.range[0] : 0);
+
+/** Leaves the library only this node to search. It passes a context when it builds values, which is when aliases are expanded. */
+function bind(alias: Alias, anchored: Node | undefined, isExcessive: () => boolean): void {
   const resolve = alias.resolve.bind(alias);
   const aliasResolveCache = anchored === undefined ? [] : [anchored];
-  alias.resolve = (document, context) =>
-    context === undefined ? (anchored as ReturnType<Alias["resolve"]>) : resolve(document, { ...context, aliasResolveCache });
+  alias.resolve = (document, context) => {
+    if (context === undefined) return anchored as ReturnType<Alias["resolve"]>;
+    if (isExcessive())
+      throw new Error(`its aliases make it over ${GROWTH_MAX} times as long: nest fewer aliases, and none in its own anchor`);
+    return resolve(document, { ...context, aliasResolveCache, maxAliasCount: -1 });
+  };
 }
