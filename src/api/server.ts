@@ -4,14 +4,13 @@
 // The socket is created under another name and then renamed, so it has its mode from the beginning and replaces the socket of a dead daemon
 // in one step.
 import { once } from "node:events";
-import { chmodSync, existsSync, renameSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { systemTimers, within } from "../base/clock.ts";
 import { WeftError } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
-import { makeFolders } from "../base/paths.ts";
 import { endsWithin } from "../base/waiting.ts";
 import { channels } from "../system/local-channel.ts";
 import { type AnyHandler, type Calls, type Handlers, implementation } from "./calls.ts";
@@ -53,7 +52,7 @@ function bind(server: Server, path: string): Promise<void> {
 async function listen(server: Server, path: string, mode = SOCKET_MODE): Promise<() => void> {
   const temporaryPath = temporarySocketPath(path);
   try {
-    makeFolders(dirname(path), 0o755);
+    mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
     await bind(server, temporaryPath);
     chmodSync(temporaryPath, mode);
     renameSync(temporaryPath, path);
@@ -67,7 +66,8 @@ async function listen(server: Server, path: string, mode = SOCKET_MODE): Promise
 /** The same where gRPC can't listen by itself, because each client has to be authenticated first. */
 async function listenOnChannel(server: Server, path: string): Promise<() => void> {
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-  makeFolders(dirname(path), 0o700);
+  // On Windows, mkdirSync fails for the root of a drive.
+  if (!existsSync(dirname(path))) mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   rmSync(path, { force: true });
   const listener = await channels.listen(path, (connection) => injector.injectConnection(connection));
   return () => void listener.close();

@@ -1,12 +1,11 @@
 // Answers JSON over HTTP on a Unix socket, as the plugin protocols of container engines require. Each method is a path.
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { connect } from "node:net";
 import { dirname } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import type { z } from "zod";
 import { addressInUse, cannotWriteState, invalidArgument } from "./errors.ts";
-import { makeFolders } from "./paths.ts";
 import { race } from "./waiting.ts";
 
 const BODY_MAX_BYTES = 1_000_000;
@@ -99,7 +98,7 @@ export class JsonServer {
 
 /** Creates the socket's folder, and removes what a killed daemon left there. */
 async function makeRoom({ path, remedy }: JsonServerOptions): Promise<void> {
-  makeFolders(dirname(path), FOLDER_MODE);
+  mkdirSync(dirname(path), { recursive: true, mode: FOLDER_MODE });
   if (!existsSync(path)) return;
   if (await answers(path)) throw addressInUse(`another program is already listening on ${path}: ${remedy}`);
   rmSync(path);

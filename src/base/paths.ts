@@ -1,6 +1,6 @@
 // The files of this installation, whether it runs from a package, from a checkout (bin/weft), or from the sources (tests).
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** Reports whether the folder has the package.json of one of Weft's packages. Each copy has that file, even if a tool has traced it. */
@@ -76,19 +76,3 @@ export function lmdbAddonPath(
  * the daemon's pid.
  */
 export const OWN_NAMESPACE = "/proc/self/ns/net";
-
-/**
- * Creates a folder and its missing parents. Existing folders aren't errors. Node's own `recursive` isn't used, because it never returns if
- * the kernel reports ENOENT below an existing folder, as in /proc (seen with Node 20).
- */
-export function makeFolders(path: string, mode: number): void {
-  const missing: string[] = [];
-  for (let folder = resolve(path); !existsSync(folder); folder = dirname(folder)) missing.push(folder);
-  for (const folder of missing.reverse()) {
-    try {
-      mkdirSync(folder, { mode });
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
-    }
-  }
-}

@@ -15,13 +15,12 @@
 // The old daemon never stays unsupervised. If the service is stopped, bin/handover stops it. If nothing happens at all, because the job was
 // cancelled or waits for other units, it stops by itself.
 import { execFile } from "node:child_process";
-import { closeSync, existsSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { freemem } from "node:os";
 import { dirname } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { Logger } from "../base/log.ts";
-import { makeFolders } from "../base/paths.ts";
 import { readText } from "../base/read-text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { native } from "../ports/native.ts";
@@ -107,7 +106,7 @@ export class Handover {
   async #stay(manager: Manager): Promise<void> {
     const path = this.#path;
     if (spareBytes() < SECOND_DAEMON_BYTES) throw new Error(`less than ${SECOND_DAEMON_BYTES / 2 ** 20} MB are free to run both at once`);
-    makeFolders(dirname(path), 0o755);
+    mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
     this.#lock = native().lockFile(path);
     if (this.#lock === null) throw new Error(`another process has locked ${path}`);
     writeFileSync(path, `${process.pid}\n`);

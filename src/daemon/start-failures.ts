@@ -6,10 +6,9 @@
 //
 // A failed start leaves its reason in a file under /run. If the old daemon is still there, that one goes on instead (handover.ts). Each
 // start with the copy removes the file, so the next one tries the user's settings again. Their file is never changed.
-import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { orNull, unavailable } from "../base/errors.ts";
-import { makeFolders } from "../base/paths.ts";
 import { TO_RESTART } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 import { ConfigError, type DaemonFlags } from "../config/defaults.ts";
@@ -67,7 +66,7 @@ export class StartFailures {
     writeFileSync(this.#startedPath, `${process.pid}\n`);
     const { given } = this.config!;
     if (this.reason !== null || given === readText(this.#copyPath)) return;
-    makeFolders(dirname(this.#copyPath), 0o700);
+    mkdirSync(dirname(this.#copyPath), { recursive: true, mode: 0o700 });
     // The setting notify.url is a secret.
     writeFileSync(`${this.#copyPath}.new`, given, { mode: 0o600, flush: true });
     renameSync(`${this.#copyPath}.new`, this.#copyPath);

@@ -1,12 +1,11 @@
 // The state directory, which one daemon uses for as long as its process lives. The kernel holds a lock on a file in it, and releases it
 // however the process ends. The file contains the owner's pid, for the message of a second daemon.
-import { existsSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { systemClock } from "../base/clock.ts";
 import { cannotWriteState, forbidden, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
-import { makeFolders } from "../base/paths.ts";
 import { statField } from "../base/proc-stat.ts";
 import { readText } from "../base/read-text.ts";
 import { withReserve } from "../base/reserve.ts";
@@ -32,10 +31,12 @@ export function refusePortableState(stateDir: string): void {
 /** Creates the directory if it doesn't exist. */
 export function makeStateDir(path: string): void {
   try {
-    makeFolders(path, STATE_DIR_MODE);
-    if (!statSync(path).isDirectory()) throw new Error("not a folder");
+    mkdirSync(path, { recursive: true, mode: STATE_DIR_MODE });
   } catch (error) {
-    throw unavailable(`cannot create the state directory ${path}: ${(error as Error).message}; use another --state-dir`);
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw unavailable(
+      `cannot create the state directory ${path}: ${code === "EEXIST" ? "not a folder" : message}; use another --state-dir`,
+    );
   }
 }
 

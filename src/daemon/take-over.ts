@@ -1,9 +1,8 @@
 // The first steps of the daemon's start: check the host, take the lock on the state directory, and open the store.
-import { closeSync } from "node:fs";
+import { closeSync, mkdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { checkSocketPath } from "../api/socket-path.ts";
 import { ignore, job } from "../base/jobs.ts";
-import { makeFolders } from "../base/paths.ts";
 import { refillReserve } from "../base/reserve.ts";
 import { flowsPath, OUTAGE_S_IN_CLUSTER, RELAY_MBIT_MANAGER } from "../config/defaults.ts";
 import { parseEntryAhead } from "../controller/state/state.ts";
@@ -61,7 +60,7 @@ export async function lock({ config, log, teardown, replace, predecessor, inheri
   const { fdbSlots, spinUs, workers, wholeFrames, kernel, secondPort, outageS, crypto, auditIntervalS } = config.datapath;
   makeStateDir(stateDir);
   if (predecessor !== null) requireWritable(stateDir);
-  makeFolders(dirname(resolve(config.socket)), SOCKET_FOLDER_MODE);
+  mkdirSync(dirname(resolve(config.socket)), { recursive: true, mode: SOCKET_FOLDER_MODE });
   const flows = flowsPath(resolve(config.socket));
   const datapath = new WeftDatapath();
   const options = {

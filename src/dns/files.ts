@@ -8,11 +8,10 @@
 //
 // The files are small, so reads are synchronous and come from the page cache. Writes are left to Node's thread pool: a slow disk may delay
 // them by seconds, while the main thread answers DNS queries.
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { readdir, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { cannotWriteState } from "../base/errors.ts";
-import { makeFolders } from "../base/paths.ts";
 import { withReserve } from "../base/reserve.ts";
 import { sandboxFilesPath } from "../config/defaults.ts";
 import { RESOLVER_ADDRESS } from "../net/resolver-addresses.ts";
@@ -180,7 +179,7 @@ export class SandboxFiles {
     const keepEdited = (current: string): string => current;
     try {
       // A container of Docker needs only the folder, and has to restart on a full disk.
-      if (!existsSync(folder)) withReserve(this.#stateDir, () => makeFolders(folder, FOLDER_MODE));
+      if (!existsSync(folder)) withReserve(this.#stateDir, () => mkdirSync(folder, { recursive: true, mode: FOLDER_MODE }));
       const [, , isWritten] = await Promise.all([
         contents.resolvConf === null || writeIfChanged(join(folder, "resolv.conf"), contents.resolvConf, keepEdited),
         contents.hostname === null || writeIfChanged(join(folder, "hostname"), contents.hostname, keepEdited),

@@ -4,13 +4,12 @@
 // serves, the first one drains and stops, while its answers tell clients to open new connections.
 
 import { X509Certificate } from "node:crypto";
-import { appendFileSync, existsSync, readdirSync, rmSync } from "node:fs";
+import { appendFileSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { systemClock, systemTimers, waitUntil } from "../base/clock.ts";
 import { orNull, unavailable } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
-import { makeFolders } from "../base/paths.ts";
 import { command, remedy, say } from "../base/phrase.ts";
 import { withReserve } from "../base/reserve.ts";
 import { shortId } from "../base/text.ts";
@@ -348,7 +347,7 @@ export class Door {
     const path = sandboxLogPath(stateDir, id);
     try {
       withReserve(stateDir, () => {
-        makeFolders(dirname(path), 0o700);
+        mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
         appendFileSync(path, "", { mode: 0o600 });
       });
       return path;

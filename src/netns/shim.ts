@@ -1,11 +1,12 @@
 // Starts weft-shim (native/src/programs/shim), a small process that runs a program in a sandbox and survives whatever started it. It
 // reports on a pipe whether the program has started.
 import { type ChildProcess, spawn } from "node:child_process";
+import { mkdirSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { unavailable } from "../base/errors.ts";
-import { makeFolders, SHIM_PATH } from "../base/paths.ts";
+import { SHIM_PATH } from "../base/paths.ts";
 import { race } from "../base/waiting.ts";
 import type { ProcessOptions } from "./process.ts";
 
@@ -35,7 +36,7 @@ export type ShimFailure = { readonly errno: string } | { readonly reason: string
 export async function startShim(order: ShimOrder): Promise<Detached | ShimFailure> {
   const { namespacePath, hostname = "", domainname = "", files = [], user, hidden = [""], input } = order;
   const { logPath = "", logBytes = 0, exitPath = "" } = order.output ?? {};
-  if (logPath !== "") makeFolders(dirname(logPath), 0o700);
+  if (logPath !== "") mkdirSync(dirname(logPath), { recursive: true, mode: 0o700 });
   const words = [namespacePath, hostname, domainname, logPath, String(logBytes), exitPath, input];
   words.push(user === undefined ? "" : `${user.uid}:${user.gid}`, hidden[0]!, ...files.map(({ source, target }) => `${source}:${target}`));
   const shim = start([...(order.wrapper ?? []), SHIM_PATH, ...words, "--", ...order.argv], order);

@@ -3,7 +3,7 @@
 //   lock ─> store ─> data path ─> cluster, keys ─> controller: restore ─> upkeep ─> API and metrics
 //
 // It changes nothing in its process or on its machine except its own files and sockets, so a process can have several hosts.
-import { rmdirSync } from "node:fs";
+import { mkdirSync, rmdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { hostWatch } from "../api/connections/watch.ts";
 import { type AllHandlers, type ApiOptions, type ApiServer, startApi } from "../api/server.ts";
@@ -11,7 +11,6 @@ import { checkSocketPath } from "../api/socket-path.ts";
 import { systemClock } from "../base/clock.ts";
 import { whyCpuIsTooOld } from "../base/cpu.ts";
 import { orNull, unavailable } from "../base/errors.ts";
-import { makeFolders } from "../base/paths.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { flowsPath, RELAY_MBIT_MANAGER } from "../config/defaults.ts";
 import type { CnmController } from "../controller/controller.ts";
@@ -198,7 +197,7 @@ async function prepareFolders({ config, teardown }: Common): Promise<void> {
   teardown.push("lock", await lockPortableState(config.stateDir));
   await checkSocketPath(config.socket, "stop it");
   // The API reports a folder that can't be created.
-  orNull(() => makeFolders(dirname(config.socket), PRIVATE_FOLDER));
+  orNull(() => mkdirSync(dirname(config.socket), { recursive: true, mode: PRIVATE_FOLDER }));
   teardown.push("folder of machines", () => orNull(() => rmdirSync(machinesFolder(config))));
 }
 

@@ -8,7 +8,6 @@
 import { chownSync, lstatSync, mkdirSync, readdirSync, rmdirSync, unlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import { forbidden } from "../base/errors.ts";
-import { makeFolders } from "../base/paths.ts";
 import { machineSockets } from "../net/machine-sockets.ts";
 import { native } from "./native.ts";
 import { closeFds, portError } from "./port.ts";
@@ -52,7 +51,7 @@ export async function closeMachinePort({ path, tap }: Pick<MachineAttachment, "p
 
 /** Creates the folder. An existing folder must belong to the owner or to the daemon's user. */
 function makeOwnedFolder(folder: string, ownerUid: number): void {
-  makeFolders(dirname(folder), 0o755);
+  mkdirSync(dirname(folder), { recursive: true, mode: 0o755 });
   const existing = lstatSync(folder, { throwIfNoEntry: false });
   if (existing === undefined) mkdirSync(folder, { mode: 0o750 });
   else if (!existing.isDirectory() || (existing.uid !== ownerUid && existing.uid !== process.getuid?.())) {

@@ -1,7 +1,7 @@
 // Saves the batch that trapped the engine as a pcapng file, which tshark can open and a test can replay. It has the received frames in
 // order, with comments for anything that the format has no field for (the virtio-net header, the descriptor). Datagrams of the underlay get
 // rebuilt outer headers (outer-headers.ts), as in a capture.
-import { readdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import {
   RX_FLAGS,
@@ -16,7 +16,6 @@ import {
 } from "../../../wasm/shared/abi.ts";
 import { MEMORY_LENGTH } from "../../../wasm/shared/layout.ts";
 import { HEADROOM } from "../../../wasm/shared/limits.ts";
-import { makeFolders } from "../../base/paths.ts";
 import { sum } from "../../net/internet-checksum.ts";
 import { outerHeaders } from "../capture/outer-headers.ts";
 import {
@@ -109,7 +108,7 @@ function trapCapture(batch: TrapBatch): Uint8Array<ArrayBuffer> {
 
 /** Writes the batch into `folder`. Returns the file's path, or null if the folder is full. */
 export function saveTrap(folder: string, batch: TrapBatch): string | null {
-  makeFolders(folder, 0o700);
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
   if (readdirSync(folder).length >= FILES_MAX) return null;
   const file = join(folder, `trap-${batch.timeNs}.pcapng`);
   writeFileSync(file, trapCapture(batch), { mode: 0o600, flag: "wx" });

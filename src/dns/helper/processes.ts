@@ -4,12 +4,12 @@
 //   dns-helpers/successor   has the pid of the last daemon that started, as the file `lock` has it. If another process takes the lock, it
 //                           is of a release without a helper, which can't end this one. So the helper ends by itself
 import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { orNull } from "../../base/errors.ts";
-import { makeFolders, SHIM_PATH } from "../../base/paths.ts";
+import { SHIM_PATH } from "../../base/paths.ts";
 import { withReserve } from "../../base/reserve.ts";
 import type { Native } from "../../ports/native.ts";
 
@@ -84,7 +84,7 @@ export interface HelperProcess {
 
 /** Throws if it can't be started. Neither the process nor its stream keeps the daemon alive. */
 export function startHelper(native: Pick<Native, "openDescriptorChannel">, stateDir: string, outageS: number): HelperProcess {
-  makeFolders(folderIn(stateDir), 0o700);
+  mkdirSync(folderIn(stateDir), { recursive: true, mode: 0o700 });
   const [channel, other] = native.openDescriptorChannel();
   let child: ChildProcess | undefined;
   try {

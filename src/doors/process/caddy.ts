@@ -8,7 +8,6 @@ import { request } from "node:http";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { unavailable, WeftError } from "../../base/errors.ts";
-import { makeFolders } from "../../base/paths.ts";
 import { remedy, say } from "../../base/phrase.ts";
 import type { Json } from "../../store/store.ts";
 
@@ -65,7 +64,7 @@ export function userWith(id: number): User {
 /** Replaces the folder with one that has only these files. Nothing is written into a folder that Caddy could have changed. */
 export function furnish(folder: string, user: User, files: Readonly<Record<string, string>>): void {
   rmSync(folder, { recursive: true, force: true });
-  makeFolders(dirname(folder), 0o700);
+  mkdirSync(dirname(folder), { recursive: true, mode: 0o700 });
   const made = new Set<string>();
   for (const [name, content] of Object.entries(files)) {
     for (let path = name; path !== "."; path = dirname(path)) made.add(join(folder, path));

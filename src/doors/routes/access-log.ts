@@ -3,11 +3,10 @@
 // The log has no credentials. Caddy hides cookies and Authorization by itself, and the filters here hide the values in queries and
 // the passwords in URLs. Weft's build of Caddy only logs a few harmless headers. Other builds log all that no filter names.
 import { execFile } from "node:child_process";
-import { chownSync, existsSync, statSync } from "node:fs";
+import { chownSync, existsSync, mkdirSync, statSync } from "node:fs";
 import { basename, dirname, normalize } from "node:path";
 import { promisify } from "node:util";
 import { orNull } from "../../base/errors.ts";
-import { makeFolders } from "../../base/paths.ts";
 import { command, type Phrase, remedy, say } from "../../base/phrase.ts";
 import { type Diagnostic, diagnostic } from "../../diagnostics/diagnostic.ts";
 import type { Route } from "../caddy-json.ts";
@@ -73,7 +72,7 @@ async function whyUnwritable(path: string, user: User): Promise<Phrase | null> {
   if (/[{}]/.test(folder)) return say`${folder} has braces, but door.accessLog takes no placeholders: ${remedy`${NEW_FOLDER}`}`;
   try {
     if (!existsSync(folder)) {
-      makeFolders(folder, 0o755);
+      mkdirSync(folder, { recursive: true, mode: 0o755 });
       if (user !== undefined) chownSync(folder, user.uid, user.gid);
     }
   } catch (error) {

@@ -2,12 +2,11 @@
 // and big-endian. A program in this process attaches directly. The latest connection counts, as on Linux (native/src/poller/machine.rs).
 //
 // A machine that sends faster than the engine forwards has to wait. One that doesn't read loses whole frames, never a part of one.
-import { rmdirSync, unlinkSync } from "node:fs";
+import { mkdirSync, rmdirSync, unlinkSync } from "node:fs";
 import type { Socket } from "node:net";
 import { dirname } from "node:path";
 import { FRAME_LENGTH_MAX } from "../../../wasm/shared/limits.ts";
 import { orNull } from "../../base/errors.ts";
-import { makeFolders } from "../../base/paths.ts";
 import type { ChannelListener } from "../../system/channels/channel.ts";
 import { channels } from "../../system/local-channel.ts";
 import { Channel, EAGAIN, ENOTCONN, SENT, segmentsOf } from "./channel.ts";
@@ -51,7 +50,7 @@ export class MachineChannel extends Channel {
   async listen(): Promise<void> {
     const path = this.#path;
     channels.checkPath(path, "name for the machine, or a shorter --socket");
-    makeFolders(dirname(path), 0o700);
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     // A daemon that was killed has left it.
     if (channels.exists(path)) unlinkSync(path);
     this.#listener = await channels.listen(path, (socket) => this.#accept(socket));
