@@ -9,6 +9,7 @@
 import { createServer as createHttpServer, type IncomingMessage, type Server } from "node:http";
 import { connect, createServer, type Server as Listener, type Socket } from "node:net";
 import { WeftError } from "../base/errors.ts";
+import { consumeUpTo } from "../base/limited-input.ts";
 import type { Client, Forwards } from "./forwards.ts";
 import { badRequest, failed, type GvproxyHost, Refusal } from "./host.ts";
 import { join } from "./listener.ts";
@@ -141,15 +142,10 @@ export class GvproxyApi {
 
 async function posted(message: IncomingMessage): Promise<unknown> {
   if (message.method !== "POST") throw badRequest("post only");
-  const parts: Buffer[] = [];
-  let bytes = 0;
-  for await (const part of message as AsyncIterable<Buffer>) {
-    bytes += part.length;
-    if (bytes > BODY_MAX_BYTES) throw badRequest(`the request has more than ${BODY_MAX_BYTES} bytes`);
-    parts.push(part);
-  }
+  const bytes = await consumeUpTo(message, BODY_MAX_BYTES);
+  if (bytes === null) throw badRequest(`the request has more than ${BODY_MAX_BYTES} bytes`);
   try {
-    return JSON.parse(Buffer.concat(parts).toString());
+    return JSON.parse(bytes.toString());
   } catch (error) {
     throw badRequest(`the request isn't JSON: ${(error as Error).message}`);
   }

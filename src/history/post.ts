@@ -1,8 +1,8 @@
 // Sends one message to the setting notify.url, as plain text with ntfy's headers.
-import { once } from "node:events";
-import { request as httpRequest, type IncomingMessage } from "node:http";
+import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { DISTANT_SERVER } from "../base/distant-servers.ts";
+import { responseTo } from "../base/http-response.ts";
 import { IN_IMAGE } from "../base/platform.ts";
 
 const ANSWER_MS = 15_000;
@@ -59,8 +59,7 @@ async function send(url: URL, { title, tag, text }: Message, signal: AbortSignal
   const request = (url.protocol === "https:" ? httpsRequest : httpRequest)(url, options);
   const timer = setTimeout(() => request.destroy(new Error(`no answer within ${ANSWER_MS / 1000} s`)), ANSWER_MS);
   try {
-    request.on("error", () => {}).end(text);
-    const [{ statusCode = 0 }] = (await once(request, "response")) as [IncomingMessage];
+    const { statusCode = 0 } = await responseTo(request, text);
     if (statusCode < 200 || statusCode > 299) throw new Error(`it answers with HTTP status ${statusCode}`);
   } finally {
     clearTimeout(timer);

@@ -3,6 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { isIP } from "node:net";
+import { text as consumeText } from "node:stream/consumers";
 import { checkServerIdentity } from "node:tls";
 import { DISTANT_SERVER } from "../base/distant-servers.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
@@ -133,9 +134,7 @@ export class KubernetesClient {
   }
 
   async #read(answer: IncomingMessage): Promise<string> {
-    const parts: Buffer[] = [];
-    for await (const part of this.#parts(answer)) parts.push(part);
-    return Buffer.concat(parts).toString();
+    return await consumeText(this.#parts(answer));
   }
 
   async *#parts(answer: IncomingMessage): AsyncGenerator<Buffer> {

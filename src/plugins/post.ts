@@ -3,6 +3,7 @@
 // something that the plugin has assigned.
 import { type ClientRequest, request as httpRequest, type IncomingMessage, type RequestOptions } from "node:http";
 import { request as httpsRequest } from "node:https";
+import { consumeUpTo } from "../base/limited-input.ts";
 import { VERSION } from "../config/defaults.ts";
 import { bracketed } from "../net/text.ts";
 import { HTTP_PORT, HTTPS_PORT, type PluginAddress } from "./discovery.ts";
@@ -102,12 +103,7 @@ export function post(
 }
 
 async function read(response: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > ANSWER_MAX_BYTES) throw new Error(`an answer of more than ${ANSWER_MAX_BYTES} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString("utf8");
+  const bytes = await consumeUpTo(response, ANSWER_MAX_BYTES);
+  if (bytes === null) throw new Error(`an answer of more than ${ANSWER_MAX_BYTES} bytes`);
+  return bytes.toString();
 }

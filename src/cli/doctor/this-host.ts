@@ -9,6 +9,7 @@ import { createConnection } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { json } from "node:stream/consumers";
 import { systemTimers, within } from "../../base/clock.ts";
+import { responseTo } from "../../base/http-response.ts";
 import { ROOT } from "../../base/paths.ts";
 import { hostExchange } from "../../dns/transport.ts";
 import { hostIptables } from "../../nat/iptables.ts";
@@ -62,13 +63,9 @@ export const thisHost = (): HostAccess => ({
   echo: (address, lengths, timeoutMs) => probes().echo(address, lengths, timeoutMs),
 });
 
-function askSocket(socketPath: string, method: string, path: string): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(CONNECT_MS);
-    request({ socketPath, method, path, signal, agent: false }, (answer) => resolve(json(answer)))
-      .on("error", reject)
-      .end();
-  });
+async function askSocket(socketPath: string, method: string, path: string): Promise<unknown> {
+  const signal = AbortSignal.timeout(CONNECT_MS);
+  return await json(await responseTo(request({ socketPath, method, path, signal, agent: false })));
 }
 
 function orElse<T>(fallback: T, read: () => T): T {

@@ -1,10 +1,11 @@
 // Signed requests to an ACME server (RFC 8555, 6), for what neither Caddy nor weft-acme can do: key-change.ts and revoke.ts.
 import { createPublicKey, sign } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { z } from "zod";
 import { DISTANT_SERVER } from "../../base/distant-servers.ts";
+import { responseTo } from "../../base/http-response.ts";
+import { consumeUpTo } from "../../base/limited-input.ts";
 import { linkedController } from "../../base/waiting.ts";
 
 const ANSWER_MS = 15_000;
@@ -49,16 +50,9 @@ export async function ask({ root, signal }: AcmeServer, url: string, jws?: objec
   const headers = { "User-Agent": "weft", ...(jws && { "Content-Type": "application/jose+json" }) };
   const options = { ...DISTANT_SERVER, method: jws ? "POST" : "GET", ca, agent: false, headers, signal: over.signal };
   try {
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(url, options, resolve)
-        .on("error", reject)
-        .end(jws && JSON.stringify(jws));
-    });
-    let text = "";
-    for await (const part of answer) {
-      text += part;
-      if (text.length > BODY_MAX) throw new Error(`the answer of ${url} is too long`);
-    }
+    const answer = await responseTo(request(url, options), jws && JSON.stringify(jws));
+    const text = (await consumeUpTo(answer, BODY_MAX))?.toString();
+    if (text === undefined) throw new Error(`the answer of ${url} is too long`);
     const body = jsonIn(text);
     const problem = problemAnswer.safeParse(body).data;
     return {

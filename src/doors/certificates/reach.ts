@@ -3,10 +3,11 @@
 import { createHash, randomBytes } from "node:crypto";
 import type { RecordWithTtl } from "node:dns";
 import { Resolver } from "node:dns/promises";
-import { get as getPlain, type IncomingMessage } from "node:http";
-import { get as getSecure } from "node:https";
+import { request as httpRequest } from "node:http";
+import { request as httpsRequest } from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "node:tls";
+import { responseTo } from "../../base/http-response.ts";
 import { someOf } from "../../base/text.ts";
 import { addressRange, formatAddress, isGlobalAddress, isPrivateAddress, parseAddress } from "../../net/address.ts";
 import { domainText } from "../../net/domain.ts";
@@ -177,13 +178,9 @@ async function askByHttp(name: string, address: string, probe: HttpProbe, isSecu
   const path = `/.well-known/acme-challenge/${token}`;
   const options = { host: address, path, headers: { Host: name }, agent: false, signal: AbortSignal.timeout(ANSWER_MS) };
   try {
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      // Authorities accept any certificate here, too (RFC 8555, 8.3).
-      const asking = isSecure
-        ? getSecure({ ...options, servername: name, rejectUnauthorized: false }, resolve)
-        : getPlain(options, resolve);
-      asking.on("error", reject);
-    });
+    // Authorities accept any certificate here, too (RFC 8555, 8.3).
+    const asking = isSecure ? httpsRequest({ ...options, servername: name, rejectUnauthorized: false }) : httpRequest(options);
+    const answer = await responseTo(asking);
     let body = "";
     for await (const part of answer) {
       body += part;

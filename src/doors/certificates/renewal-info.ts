@@ -4,10 +4,11 @@
 
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import type { IncomingMessage } from "node:http";
-import { get } from "node:https";
+import { request } from "node:https";
 import { z } from "zod";
 import { DISTANT_SERVER } from "../../base/distant-servers.ts";
+import { responseTo } from "../../base/http-response.ts";
+import { consumeUpTo } from "../../base/limited-input.ts";
 import { linkedController } from "../../base/waiting.ts";
 import type { RenewalWindow } from "./advice.ts";
 
@@ -51,12 +52,9 @@ async function getJson(url: string, ca: string | undefined, signal: AbortSignal)
   const over = linkedController(signal, AbortSignal.timeout(ANSWER_MS));
   const options = { ...DISTANT_SERVER, ca, agent: false, headers: { "User-Agent": "weft" }, signal: over.signal };
   try {
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => get(url, options, resolve).on("error", reject));
-    let text = "";
-    for await (const part of answer) {
-      text += part;
-      if (text.length > BODY_MAX) throw new Error(`the answer of ${url} is too long`);
-    }
+    const answer = await responseTo(request(url, options));
+    const text = (await consumeUpTo(answer, BODY_MAX))?.toString();
+    if (text === undefined) throw new Error(`the answer of ${url} is too long`);
     if (answer.statusCode !== 200) throw new Error(`${url} answers with status ${answer.statusCode}`);
     return { body: JSON.parse(text), retryAfter: answer.headers["retry-after"] ?? "" };
   } finally {

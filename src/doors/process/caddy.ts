@@ -6,8 +6,10 @@ import { execFile } from "node:child_process";
 import { chownSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { dirname, join } from "node:path";
+import { text as consumeText } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { unavailable, WeftError } from "../../base/errors.ts";
+import { responseTo } from "../../base/http-response.ts";
 import { remedy, say } from "../../base/phrase.ts";
 import type { Json } from "../../store/store.ts";
 
@@ -137,21 +139,16 @@ export class CaddyAdmin {
     );
   }
 
-  #call(method: string, path: string, body = "", signal = AbortSignal.timeout(ANSWER_MS)): Promise<string> {
-    return new Promise((resolve, reject) => {
-      const fail = (error: Error): void => reject(unavailable(`Caddy doesn't answer at ${this.#socketPath}: ${error.message}`));
-      const headers = { Host: "127.0.0.1", "Content-Type": "application/json", "Content-Length": Buffer.byteLength(body) };
-      const asking = request({ socketPath: this.#socketPath, agent: false, method, path, headers, signal }, (answer) => {
-        let text = "";
-        answer.setEncoding("utf8").on("data", (part: string) => {
-          text += part;
-        });
-        answer.on("error", fail);
-        answer.on("end", () => (answer.statusCode === 200 ? resolve(text) : reject(new CaddyRefusal("UNAVAILABLE", reasonIn(text)))));
-      });
-      asking.on("error", fail);
-      asking.end(body);
-    });
+  async #call(method: string, path: string, body = "", signal = AbortSignal.timeout(ANSWER_MS)): Promise<string> {
+    const fail = (error: Error): never => {
+      throw unavailable(`Caddy doesn't answer at ${this.#socketPath}: ${error.message}`);
+    };
+    const headers = { Host: "127.0.0.1", "Content-Type": "application/json", "Content-Length": Buffer.byteLength(body) };
+    const asking = request({ socketPath: this.#socketPath, agent: false, method, path, headers, signal });
+    const answer = await responseTo(asking, body).catch(fail);
+    const text = await consumeText(answer).catch(fail);
+    if (answer.statusCode !== 200) throw new CaddyRefusal("UNAVAILABLE", reasonIn(text));
+    return text;
   }
 }
 

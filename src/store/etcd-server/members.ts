@@ -1,8 +1,10 @@
 // The members of an etcd, and how they are changed. Uses etcd's JSON gateway, because member ids have 64 bits, and the gateway returns them
 // as strings.
 import { request } from "node:https";
+import { text as consumeText } from "node:stream/consumers";
 import { checkServerIdentity } from "node:tls";
-import { unavailable, type WeftError } from "../../base/errors.ts";
+import { orNull, unavailable, type WeftError } from "../../base/errors.ts";
+import { responseTo } from "../../base/http-response.ts";
 import type { TlsFiles } from "../etcd/client.ts";
 import { hasNoSpace } from "../etcd/failures.ts";
 
@@ -145,31 +147,21 @@ export class MembersClient {
     const { hostname } = new URL(url);
     const host = hostname.replace(/^\[|\]$/g, "");
     const failed = (reason: string): WeftError => unavailable(`etcd at ${url} can't do ${method}: ${reason}`);
-    return await new Promise<T>((resolve, reject) => {
-      const call = request(`${url}/v3/${method}`, {
-        method: "POST",
-        ...{ ca: authority, cert: certificate, key },
-        agent: false,
-        checkServerIdentity: (_name, shown) => checkServerIdentity(host, shown),
-        signal: AbortSignal.timeout(answerMs),
-      });
-      call.once("error", (error) => reject(failed(error.name === "AbortError" ? `it didn't answer within ${answerMs} ms` : error.message)));
-      call.once("response", (response) => {
-        const parts: Buffer[] = [];
-        response.on("data", (part: Buffer) => parts.push(part));
-        response.once("error", (error) => reject(failed(error.message)));
-        response.once("end", () => {
-          const text = Buffer.concat(parts).toString();
-          try {
-            const answer = JSON.parse(text) as T & { error?: string };
-            if (response.statusCode === 200) resolve(answer);
-            else reject(failed((answer.error ?? text).replace(/^etcdserver: /, "")));
-          } catch {
-            reject(failed(text.trim()));
-          }
-        });
-      });
-      call.end(JSON.stringify(body));
+    const signal = AbortSignal.timeout(answerMs);
+    const call = request(`${url}/v3/${method}`, {
+      method: "POST",
+      ...{ ca: authority, cert: certificate, key },
+      agent: false,
+      checkServerIdentity: (_name, shown) => checkServerIdentity(host, shown),
+      signal,
     });
+    const fail = (error: Error): never => {
+      throw failed(signal.aborted ? `it didn't answer within ${answerMs} ms` : error.message);
+    };
+    const response = await responseTo(call, JSON.stringify(body)).catch(fail);
+    const text = await consumeText(response).catch(fail);
+    const answer = orNull(() => JSON.parse(text) as T & { error?: string });
+    if (answer !== null && response.statusCode === 200) return answer;
+    throw failed((answer?.error ?? text.trim()).replace(/^etcdserver: /, ""));
   }
 }
