@@ -1,6 +1,6 @@
 // weft cluster store: where the cluster state is stored, which is the list of networks, addresses, names and hosts.
 
-import { chmodSync, createReadStream, renameSync, rmSync, writeFileSync } from "node:fs";
+import { createReadStream, fchmodSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { ClusterStoreStatusResponse__Output } from "../api/generated/weft/v1/ClusterStoreStatusResponse.ts";
@@ -8,6 +8,7 @@ import type { EtcdStore } from "../api/generated/weft/v1/EtcdStore.ts";
 import { whyUnreadable, whyUnwritable } from "../base/file-errors.ts";
 import { consumeUpTo, MIB } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
+import { replaceFileSync } from "../base/replace-file.ts";
 import { callersPath, ownerSetter } from "./callers-files.ts";
 import { type AddressFlags, advertisingOf, withAddress } from "./cluster-address.ts";
 import { clusterDocument } from "./cluster-state.ts";
@@ -134,14 +135,14 @@ function registerMove(parent: Command, host: CliRun): void {
 /** Only its owner may read the file. It appears complete or not at all. */
 function writeSecretly(path: string, bytes: Buffer): void {
   const target = callersPath(path);
-  const temporary = `${target}.${process.pid}.new`;
+  const draft = `${target}.${process.pid}.new`;
+  const prepare = (fd: number): void => {
+    fchmodSync(fd, 0o600);
+    ownerSetter(target)(draft);
+  };
   try {
-    writeFileSync(temporary, bytes, { mode: 0o600, flush: true });
-    chmodSync(temporary, 0o600);
-    ownerSetter(target)(temporary);
-    renameSync(temporary, target);
+    replaceFileSync(target, bytes, { mode: 0o600, flush: true, draft, prepare });
   } catch (error) {
-    rmSync(temporary, { force: true });
     throw new UsageError(`cannot write ${path}: ${render(whyUnwritable(error))}`);
   }
 }

@@ -3,11 +3,12 @@
 // The program is a child of this process and uses its output streams. It only gets standard input with -i, so a shell loop that reads a
 // list keeps its input. With -d, the parent is weft-shim (detached.ts). The daemon knows both processes. If they are killed, it removes a
 // sandbox of --rm.
-import { mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Command } from "commander";
 import type { Sandbox__Output } from "../api/generated/weft/v1/Sandbox.ts";
 import { WeftError } from "../base/errors.ts";
+import { replaceFileSync } from "../base/replace-file.ts";
 import { processOf } from "../netns/process.ts";
 import { addCommand, collect } from "./command.ts";
 import { requireDaemonsHost } from "./daemons-host.ts";
@@ -87,8 +88,7 @@ async function reportStart(session: CliSession, sandbox: Sandbox__Output, pid: n
 function writeExitCode({ exitPath }: Sandbox__Output, code: number): void {
   try {
     mkdirSync(dirname(exitPath), { recursive: true, mode: 0o700 });
-    writeFileSync(`${exitPath}.new`, `${code}\n`);
-    renameSync(`${exitPath}.new`, exitPath);
+    replaceFileSync(exitPath, `${code}\n`);
   } catch {
     // The caller still gets the exit code from this process.
   }

@@ -6,7 +6,7 @@
 // hosts don't follow a manager with older rows than their own. The previous release can read those rows until the upgrade is finished.
 //
 // Only the rename changes the store, so the command can be interrupted and repeated. The caller has the lock on the state directory.
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { forbidden, notFound, WeftError } from "../base/errors.ts";
@@ -14,7 +14,7 @@ import { upgradeStateOf } from "../cluster/upgrade-status.ts";
 import type { ConfirmRollback } from "../config/defaults.ts";
 import { CLUSTER_ROWS_PREFIX, ESP_HAND_PREFIX } from "../store/keys.ts";
 import { askOnce, openLmdbStore, readAhead, STORE_FILE } from "../store/lmdb.ts";
-import { copyPathOf, deleteCopy, FILE_MODE, renameDurably } from "../store/lmdb-copy.ts";
+import { copyPathOf, deleteCopy, FILE_MODE, trySyncFolder } from "../store/lmdb-copy.ts";
 import type { Entries } from "../store/migrations/migration.ts";
 import { hasSameMembership, lossesOf } from "./rollback-losses.ts";
 
@@ -86,7 +86,8 @@ export async function rollBack(stateDir: string, confirm: ConfirmRollback): Prom
     await confirm({ since: statSync(copy).mtime.toISOString(), losses: lossesOf({ now, then, keepsCluster }) });
     const prefixes = [ESP_HAND_PREFIX, ...(keepsCluster && leadsCluster(now) ? [CLUSTER_ROWS_PREFIX] : [])];
     if (existsSync(path)) await askOnce({ kind: "carryOver", from: path, path: draft, prefixes });
-    renameDurably(draft, path);
+    renameSync(draft, path);
+    trySyncFolder(stateDir);
     deleteCopy(path);
   } finally {
     removeDraft();

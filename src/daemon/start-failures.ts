@@ -6,11 +6,12 @@
 //
 // A failed start leaves its reason in a file under /run. If the old daemon is still there, that one goes on instead (handover.ts). Each
 // start with the copy removes the file, so the next one tries the user's settings again. Their file is never changed.
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { orNull, unavailable } from "../base/errors.ts";
 import { TO_RESTART } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
+import { replaceFileSync } from "../base/replace-file.ts";
 import { ConfigError, type DaemonFlags } from "../config/defaults.ts";
 import { type Config, loadConfig } from "../config/load.ts";
 import { command, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
@@ -68,8 +69,7 @@ export class StartFailures {
     if (this.reason !== null || given === readText(this.#copyPath)) return;
     mkdirSync(dirname(this.#copyPath), { recursive: true, mode: 0o700 });
     // The setting notify.url is a secret.
-    writeFileSync(`${this.#copyPath}.new`, given, { mode: 0o600, flush: true });
-    renameSync(`${this.#copyPath}.new`, this.#copyPath);
+    replaceFileSync(this.#copyPath, given, { mode: 0o600, flush: true });
   }
 
   /** Reports whether systemd's next attempt can do better, and then leaves it the reason. */

@@ -1,6 +1,6 @@
 // The history on disk: one compressed file that only root can read, with a line of JSON for each row. It isn't in the store, because it may
 // be lost, and must not delay commits. A new file replaces the old one, so a crash leaves one of them. Node's threads compress and write.
-import { open, readFile, rename, rm } from "node:fs/promises";
+import { readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 import { createGzip, gunzip } from "node:zlib";
 import { z } from "zod";
 import { cannotWriteState } from "../base/errors.ts";
+import { draftOf, replaceFile } from "../base/replace-file.ts";
 import { migrateHistoryHead, migrateHistoryRow } from "../store/migrations/history-file.ts";
 import { type Contents, RESULTS } from "./types.ts";
 
@@ -57,7 +58,7 @@ const row = z.object({
 });
 
 export const historyPath = (stateDir: string): string => join(stateDir, "history.gz");
-const [newPath, damagedPath] = [(path: string): string => `${path}.new`, (path: string): string => `${path}.damaged`];
+const damagedPath = (path: string): string => `${path}.damaged`;
 
 /** Returns undefined if there is no file. A damaged one is set aside, and `warn` is told. Never rejects. */
 export async function readHistory(path: string, warn: (message: string) => void): Promise<Contents | undefined> {
@@ -88,23 +89,13 @@ function* chunksOf({ rows, ...rest }: Contents): Generator<string> {
 export async function writeHistory(path: string, contents: Contents): Promise<number> {
   try {
     const bytes = await pipeline(chunksOf(contents), createGzip(), buffer);
-    // One that a crash has left would keep its mode.
-    await rm(newPath(path), { force: true });
-    const file = await open(newPath(path), "wx", 0o600);
-    try {
-      await file.writeFile(bytes);
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
-    await rename(newPath(path), path);
+    await replaceFile(path, bytes, { mode: 0o600, flush: true });
     return bytes.length;
   } catch (error) {
-    await rm(newPath(path), { force: true }).catch(() => {});
     throw cannotWriteState(path, error);
   }
 }
 
 export async function deleteHistory(path: string): Promise<void> {
-  for (const one of [path, newPath(path), damagedPath(path)]) await rm(one, { force: true, recursive: true });
+  for (const one of [path, draftOf(path), damagedPath(path)]) await rm(one, { force: true, recursive: true });
 }

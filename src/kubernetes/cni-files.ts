@@ -1,7 +1,8 @@
 // What container runtimes look for before they start pods: the plugin, and a list that names it. Without a list, kubelet doesn't consider
 // the node ready, so the list is written once pods can have traffic.
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, fchmodSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { replaceFileSync } from "../base/replace-file.ts";
 import { POD_NETWORK } from "./rows.ts";
 
 export interface CniFolders {
@@ -29,16 +30,16 @@ const LIST = {
 /** Writes whatever is missing or different. `plugin`: this installation's. */
 export function writeCniFiles({ lists, plugins }: CniFolders, plugin: string): void {
   const installed = join(plugins, "weft");
-  if (!existsSync(installed) || !readFileSync(installed).equals(readFileSync(plugin))) {
+  const program = readFileSync(plugin);
+  if (!existsSync(installed) || !readFileSync(installed).equals(program)) {
     mkdirSync(plugins, { recursive: true });
-    copyFileSync(plugin, `${installed}.new`);
-    renameSync(`${installed}.new`, installed); // runtimes may be starting it
+    // Runtimes may be starting it.
+    replaceFileSync(installed, program, { prepare: (fd) => fchmodSync(fd, statSync(plugin).mode) });
   }
   const [path, text] = [join(lists, LIST_FILE), `${JSON.stringify(LIST, null, 2)}\n`];
   if (existsSync(path) && readFileSync(path, "utf8") === text) return;
   mkdirSync(lists, { recursive: true });
-  writeFileSync(`${path}.new`, text);
-  renameSync(`${path}.new`, path);
+  replaceFileSync(path, text);
 }
 
 /** The list that runtimes use instead of Weft's, because its name sorts first. Null: there is none. */

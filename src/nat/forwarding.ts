@@ -13,10 +13,11 @@
 // For IPv4 the kernel takes any number except 0 as "on". Weft writes 2, so an interface that another program switches on later, by writing
 // 1, can be recognised. A file in the state directory records what is about to be opened, so nothing is forgotten in a crash
 // (forwarding-record.ts).
-import { renameSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { dirname } from "node:path";
 import { cannotWriteState, orNull } from "../base/errors.ts";
 import { namespaceLifetime } from "../base/lifetime.ts";
+import { replaceFileSync } from "../base/replace-file.ts";
 import { withReserve } from "../base/reserve.ts";
 import type { LinkInfo } from "../ports/native.ts";
 import { guardedIpv6, type Kept, readRecord, recordPath } from "./forwarding-record.ts";
@@ -268,10 +269,7 @@ export class Forwarding {
     if (text === this.#written) return;
     try {
       if (text === null) rmSync(this.#file, { force: true });
-      else {
-        withReserve(dirname(this.#file), () => writeFileSync(`${this.#file}.new`, text));
-        renameSync(`${this.#file}.new`, this.#file);
-      }
+      else withReserve(dirname(this.#file), () => replaceFileSync(this.#file, text));
     } catch (error) {
       throw cannotWriteState(this.#file, error);
     }

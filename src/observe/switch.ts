@@ -1,8 +1,9 @@
 // `weft observe on` and `off`. Observation is off by default, because it costs a few percent of a busy server's requests. The choice is
 // an empty file in the state directory.
 import { existsSync } from "node:fs";
-import { open, rm, writeFile } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { syncFolder } from "../base/replace-file.ts";
 import type { Observer } from "./observer.ts";
 
 const fileIn = (stateDir: string): string => join(stateDir, "observe");
@@ -14,6 +15,5 @@ export const isTurnedOn = (stateDir: string): boolean => existsSync(fileIn(state
 export async function turnObservation(observer: Pick<Observer, "turn">, stateDir: string, isOn: boolean): Promise<void> {
   await observer.turn(isOn);
   await (isOn ? writeFile(fileIn(stateDir), "", { mode: 0o600 }) : rm(fileIn(stateDir), { force: true }));
-  const folder = await open(stateDir);
-  await folder.sync().finally(() => folder.close());
+  await syncFolder(stateDir);
 }

@@ -6,9 +6,10 @@
 //
 // A file keeps them across a restart of the daemon, because programs that have an address don't ask for the name again. The file is in
 // memory, because the sandboxes' programs don't survive a reboot either, and because an answer waits for the write.
-import { closeSync, openSync, readFileSync, renameSync, writeFileSync, writeSync } from "node:fs";
+import { closeSync, openSync, readFileSync, writeSync } from "node:fs";
 import { z } from "zod";
 import type { Clock } from "../base/clock.ts";
+import { replaceFileSync } from "../base/replace-file.ts";
 
 export const KEPT_MS = 3600_000;
 /** For each sandbox. The most recently closed ones are the likeliest to come back. */
@@ -166,8 +167,7 @@ export class OpenNames {
     attempt(() => {
       if (this.#fd !== null) closeSync(this.#fd);
       this.#fd = null;
-      writeFileSync(`${path}.new`, textOf(this.#all()), { mode: 0o600 });
-      renameSync(`${path}.new`, path);
+      replaceFileSync(path, textOf(this.#all()), { mode: 0o600 });
     });
   }
 }

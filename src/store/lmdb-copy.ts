@@ -2,11 +2,12 @@
 // compressed, so that it fits into the reserve of a full disk.
 //
 // The copy has the secrets of its time. It is deleted before one of them is replaced, because a thief could otherwise still find it there.
-import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, fsyncSync, openSync, readFileSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { gzipSync } from "node:zlib";
 import { orNull } from "../base/errors.ts";
+import { replaceFileSync } from "../base/replace-file.ts";
 import { withReserve } from "../base/reserve.ts";
 import { CLUSTER_SECRETS_KEY, CLUSTER_SELF_KEY, clusterPeerKey, PEER_PREFIX, PEER_SECRET_PREFIX, peerSecretKey } from "./keys.ts";
 import { isObject, type JsonObject } from "./migrations/migration.ts";
@@ -19,11 +20,9 @@ const FASTEST = 1;
 
 export const copyPathOf = (path: string): string => `${path}.before-upgrade.gz`;
 
-/** Renames a synced file, so that the new name survives a power cut. */
-export function renameDurably(from: string, to: string): void {
-  renameSync(from, to);
-  // Windows can't sync a folder.
-  const folder = orNull(() => openSync(dirname(to), "r"));
+/** Makes new names in the folder survive a power cut, where the system can. Windows can't. */
+export function trySyncFolder(path: string): void {
+  const folder = orNull(() => openSync(path, "r"));
   if (folder === null) return;
   orNull(() => fsyncSync(folder));
   closeSync(folder);
@@ -32,13 +31,8 @@ export function renameDurably(from: string, to: string): void {
 /** Copies the pages that LMDB uses, without the reserve behind them. No write may be in progress. */
 export function keepCopy(path: string, usedBytes: number): void {
   const content = gzipSync(readFileSync(path).subarray(0, usedBytes), { level: FASTEST });
-  const draft = `${copyPathOf(path)}.new`;
-  try {
-    withReserve(dirname(path), () => writeFileSync(draft, content, { mode: FILE_MODE, flush: true }));
-    renameDurably(draft, copyPathOf(path));
-  } finally {
-    rmSync(draft, { force: true });
-  }
+  withReserve(dirname(path), () => replaceFileSync(copyPathOf(path), content, { mode: FILE_MODE, flush: true }));
+  trySyncFolder(dirname(path));
 }
 
 export const deleteCopy = (path: string): void => rmSync(copyPathOf(path), { force: true });

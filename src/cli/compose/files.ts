@@ -1,19 +1,9 @@
 // Reads and replaces a project's files, byte for byte. All paths are the user's, also if Weft runs as a container.
-import {
-  type BigIntStats,
-  chmodSync,
-  chownSync,
-  existsSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { type BigIntStats, existsSync, fchmodSync, fchownSync, readFileSync, realpathSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { cannotWrite, forbidden, orNull } from "../../base/errors.ts";
 import { HOST_ROOT } from "../../base/platform.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import { callersPath, HAS_CALLER } from "../callers-files.ts";
 
 /** In Compose's order. */
@@ -81,16 +71,15 @@ export function writeText(given: string, text: string | null, like: string): voi
   if (text === readText(given)) return;
   const path = realPath(given);
   const old = existsSync(path) ? statSync(path) : undefined;
-  const next = join(dirname(path), `.${basename(path)}.new`);
-  try {
-    // With sudo, a link of that name could otherwise lead to any file.
-    rmSync(text === null ? path : next, { force: true });
-    if (text === null) return;
-    writeFileSync(next, text, { flag: "wx", mode: old?.mode, flush: true });
-    if (old) chmodSync(next, old.mode);
+  const draft = join(dirname(path), `.${basename(path)}.new`);
+  const prepare = (fd: number): void => {
+    if (old) fchmodSync(fd, old.mode);
     const { uid, gid } = old ?? statSync(callersPath(like));
-    orNull(() => chownSync(next, uid, gid));
-    renameSync(next, path);
+    orNull(() => fchownSync(fd, uid, gid));
+  };
+  try {
+    if (text === null) rmSync(path, { force: true });
+    else replaceFileSync(path, text, { mode: old?.mode, flush: true, draft, prepare });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "EACCES") throw forbidden(`you can't write ${given}: run this command with sudo`);
     throw cannotWrite(given, error);

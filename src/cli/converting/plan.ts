@@ -1,10 +1,11 @@
 // Everything that a conversion needs, to finish or to go back. It is a file in the project's folder while the conversion runs, because
 // after an interruption nothing else tells which containers were running.
 import { createHash } from "node:crypto";
-import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { cannotWrite, forbidden } from "../../base/errors.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import { migratePlan } from "../../store/migrations/conversion-plan.ts";
 import { apartFromWeft, type Config } from "../compose/config.ts";
 import { type Container, type Endpoint, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
@@ -163,11 +164,8 @@ export function readPlan(path: string): Plan | null {
 
 /** Only its owner can read it, because the files may have secrets. */
 export function writePlan(path: string, written: Plan): void {
-  const next = `${path}.new`;
   try {
-    rmSync(next, { force: true });
-    writeFileSync(next, JSON.stringify(written), { flag: "wx", mode: 0o600, flush: true });
-    renameSync(next, path);
+    replaceFileSync(path, JSON.stringify(written), { mode: 0o600, flush: true });
   } catch (error) {
     throw cannotWrite(path, error);
   }

@@ -3,9 +3,10 @@
 //
 // A member that goes without a leave, such as a virtual machine that is reset, gets its groups for as long as its port exists. Weft can't
 // tell it from one behind a firewall, and needless packets do less harm than a stream that stops.
-import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { z } from "zod";
 import { type Clock, systemClock, systemTimers, type Timers } from "../../base/clock.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import { groupsPath } from "../../config/defaults.ts";
 import { type Address, type Family, formatAddress, parseAddress } from "../../net/address.ts";
 import type { DatapathState } from "../datapath-state.ts";
@@ -132,8 +133,7 @@ function store(path: string, links: ReadonlyMap<string, Ports>): void {
     return;
   }
   const all = [...links].map(([link, byPort]) => [link, [...byPort].map(([name, members]) => [name, [...members]])]);
-  writeFileSync(`${path}.new`, JSON.stringify(all), { mode: 0o600 });
-  renameSync(`${path}.new`, path);
+  replaceFileSync(path, JSON.stringify(all), { mode: 0o600 });
 }
 
 function load(path: string | undefined): Map<string, Ports> {

@@ -8,10 +8,11 @@
 // again for each endpoint that it couldn't remove. Each search takes 15 s, one after the other, and fails, because Weft is a container. If
 // a plugin has no socket, Docker reads its address from a spec file, and gives up at once if that is too long for a Unix socket (moby's
 // pkg/plugins). Containers that start before Weft's socket exists then fail too, and Weft starts them (containers/failed-starts.ts).
-import { linkSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { lstatSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ROOT } from "../../base/paths.ts";
 import { hostPath } from "../../base/platform.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 
 /** The second is for hosts with a read-only /usr. */
 const COMMAND_PATHS = ["/usr/bin/weft", "/usr/local/bin/weft"];
@@ -77,13 +78,6 @@ export class HostFiles {
     // Docker takes files that end in .spec for plugins.
     const draft = join(dirname(target), ".weft-draft");
     mkdirSync(dirname(target), { recursive: true });
-    try {
-      rmSync(draft, { force: true });
-      writeFileSync(draft, text, { mode, flush: true });
-      if (replaces) renameSync(draft, target);
-      else linkSync(draft, target);
-    } finally {
-      rmSync(draft, { force: true });
-    }
+    replaceFileSync(target, text, { mode, flush: true, draft, exclusive: !replaces });
   }
 }

@@ -10,11 +10,10 @@ import {
   openSync,
   readdirSync,
   readFileSync,
-  renameSync,
   type Stats,
   unlinkSync,
-  writeFileSync,
 } from "node:fs";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import type { User } from "./caddy.ts";
 
 const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = constants;
@@ -89,13 +88,11 @@ export class ForeignFolder {
 
   /** Readers see the old file or the new one. */
   write(name: string, content: string, owner: User, mode: number): void {
-    this.remove(UNFINISHED);
-    using(openSync(this.#pathOf(UNFINISHED), "wx", 0o600), (fd) => {
-      writeFileSync(fd, content);
+    const prepare = (fd: number): void => {
       fchmodSync(fd, mode);
       if (owner !== undefined) fchownSync(fd, owner.uid, owner.gid);
-    });
-    renameSync(this.#pathOf(UNFINISHED), this.#pathOf(name));
+    };
+    replaceFileSync(this.#pathOf(name), content, { mode: 0o600, draft: this.#pathOf(UNFINISHED), prepare });
   }
 
   remove(name: string): void {

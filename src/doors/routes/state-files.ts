@@ -9,10 +9,11 @@
 //   hasStateFile(any)       always read
 //
 // A file that decides who gets in must apply to the very next request. So never name one "kept-...", or read it with `hashedStateText`.
-import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, constants, fchmodSync, fstatSync, mkdirSync, openSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { unavailable } from "../../base/errors.ts";
 import { remedy, say } from "../../base/phrase.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import type { Route } from "../caddy-json.ts";
 import { FOLDER } from "../process/caddy.ts";
 
@@ -60,13 +61,6 @@ function inStateFolder(folder: string, work: (at: (name: string) => string) => v
 }
 
 /** Caddy never sees half a file, and can read it whatever the umask is. */
-function replace(path: string, temporary: string, text: string): void {
-  const descriptor = openSync(temporary, "wx");
-  try {
-    fchmodSync(descriptor, 0o644);
-    writeFileSync(descriptor, text);
-  } finally {
-    closeSync(descriptor);
-  }
-  renameSync(temporary, path);
+function replace(path: string, draft: string, text: string): void {
+  replaceFileSync(path, text, { draft, prepare: (fd) => fchmodSync(fd, 0o644) });
 }

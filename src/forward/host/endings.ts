@@ -3,9 +3,10 @@
 //
 // So the command writes a file with the time, and a session is refused if its connection is older. Times are those of /proc, in clock ticks
 // since boot, which setting the clock doesn't change.
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { bootId } from "../../base/lifetime.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import { processOf } from "../../netns/process.ts";
 
 const FOLDER = "ended-grants";
@@ -15,8 +16,7 @@ const SERVER = /^(sshd|dropbear)/;
 export function noteEnd(stateDir: string, user: string): void {
   const path = join(stateDir, FOLDER, user);
   mkdirSync(join(stateDir, FOLDER), { recursive: true, mode: 0o700 });
-  writeFileSync(`${path}.${process.pid}`, `${bootId()} ${processOf(process.pid)!.start}\n`);
-  renameSync(`${path}.${process.pid}`, path);
+  replaceFileSync(path, `${bootId()} ${processOf(process.pid)!.start}\n`, { draft: `${path}.${process.pid}` });
 }
 
 /** Returns when the server's process for this login started. 0: there is none. */

@@ -1,12 +1,13 @@
 // This host's etcd member: its program, its data, and the certificate that identifies the host to the others. Everything is in one folder.
 // src/cluster/managed-etcd decides which hosts have a member.
 import { X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { Clock, Timers } from "../../base/clock.ts";
 import { cannotWriteState, unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import { bracketed } from "../../net/text.ts";
 import type { TlsFiles } from "../etcd/client.ts";
@@ -125,8 +126,7 @@ export class EtcdServer {
     const path = this.#path(name);
     try {
       mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-      writeFileSync(`${path}.new`, text, { mode: 0o600, flush: true });
-      renameSync(`${path}.new`, path);
+      replaceFileSync(path, text, { mode: 0o600, flush: true });
     } catch (error) {
       throw cannotWriteState(path, error);
     }

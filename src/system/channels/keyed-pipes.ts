@@ -5,10 +5,11 @@
 // listener, and then take the connection over. So nothing here relies on who may open or create a pipe.
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, statSync } from "node:fs";
 import type { Socket } from "node:net";
 import { type CommonConnectionOptions, connect, createServer, type SecureContextOptions } from "node:tls";
 import { invalidArgument } from "../../base/errors.ts";
+import { replaceFileSync } from "../../base/replace-file.ts";
 import { isRunning } from "../processes.ts";
 import type { ChannelListener, Channels } from "./channel.ts";
 import { connectError } from "./connect-error.ts";
@@ -55,13 +56,7 @@ function readChannelFile(path: string): ChannelFile | null {
 
 /** No reader sees half of the file. */
 function writeChannelFile(path: string, { pipe, key, pid }: ChannelFile): void {
-  const temporary = `${path}.${pipe.slice(-8)}`;
-  try {
-    writeFileSync(temporary, `weft-channel ${pipe} ${key.toString("hex")} ${pid}\n`, { mode: 0o600, flag: "wx" });
-    renameSync(temporary, path);
-  } finally {
-    rmSync(temporary, { force: true });
-  }
+  replaceFileSync(path, `weft-channel ${pipe} ${key.toString("hex")} ${pid}\n`, { mode: 0o600, draft: `${path}.${pipe.slice(-8)}` });
 }
 
 async function authenticate(socket: Socket, key: Buffer): Promise<Socket> {

@@ -2,11 +2,11 @@
 //
 // A copy is an archive, NAME.tar, and a record, NAME.json. The record appears after the archive is on the disk, and disappears before it.
 // So after a crash, a copy is either whole or doesn't count.
-import { createReadStream, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync, statSync } from "node:fs";
-import { open, writeFile } from "node:fs/promises";
+import { createReadStream, existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { z } from "zod";
 import { cannotWrite, forbidden, unavailable, WeftError } from "../../../base/errors.ts";
+import { replaceFile, syncFolder } from "../../../base/replace-file.ts";
 import type { Container } from "../../compose/docker.ts";
 
 const record = z.object({
@@ -24,21 +24,12 @@ export const copiesFolder = (folder: string, project: string): string => join(fo
 export const archivePath = (folder: string, name: string): string => join(folder, `${name}.tar`);
 const recordPath = (folder: string, name: string): string => join(folder, `${name}.json`);
 
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path);
-  await folder.sync().finally(() => folder.close());
-}
-
 /** Writes a private file, which is whole once it has its name, also after a power cut. */
 export async function writeDurably(path: string, content: string | AsyncIterable<Buffer>): Promise<void> {
-  const next = `${path}.new`;
   try {
-    rmSync(next, { force: true });
-    await writeFile(next, content, { flag: "wx", mode: 0o600, flush: true });
-    renameSync(next, path);
+    await replaceFile(path, content, { mode: 0o600, flush: true });
     await syncFolder(dirname(path));
   } catch (error) {
-    rmSync(next, { force: true });
     throw error instanceof WeftError ? error : cannotWrite(path, error);
   }
 }
