@@ -5,6 +5,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { channel } from "node:diagnostics_channel";
+import { backOff } from "./backoff.ts";
 import { systemTimers, type Timers } from "./clock.ts";
 
 export interface JobOptions {
@@ -114,7 +115,7 @@ export function job(name: string, work: () => unknown, options: JobOptions = {})
     // Simulated time mustn't depend on the speed of the machine.
     const forWorkMs = timers === systemTimers ? Math.min(ms * PAUSE_FOR_WORK, LONGEST_PAUSE_MS) : 0;
     const waitMs = pauseMs === undefined ? 0 : Math.max(pauseMs, forWorkMs, backoffMs);
-    if (backsOff) backoffMs = Math.min(2 * waitMs, LONGEST_BACKOFF_MS);
+    if (backsOff) backoffMs = backOff(waitMs, LONGEST_BACKOFF_MS);
     cancelPause = pauseMs === undefined && !isDue ? null : timers.after(waitMs, resume);
   };
   const tick = (intervalMs: number): void => {

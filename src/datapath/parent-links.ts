@@ -6,6 +6,7 @@
 //
 // Both follow shortly after a change, because the kernel takes tens of milliseconds to delete an interface. Only the end of
 // access to siblings is part of the change that causes it.
+import { backOff } from "../base/backoff.ts";
 import { systemTimers } from "../base/clock.ts";
 import { hostLinks, openSiblings, setSiblings } from "../ports/packet.ts";
 import { closeFds } from "../ports/port.ts";
@@ -98,7 +99,7 @@ export class ParentLinks {
     if (!connected.includes(false)) this.#retryMs = RETRY_MS;
     else {
       this.#cancelRetry = systemTimers.after(this.#retryMs, () => this.follow());
-      this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS);
+      this.#retryMs = backOff(this.#retryMs, RETRY_MAX_MS);
     }
   }
 

@@ -5,6 +5,7 @@
 //   each minute       ─> `#search` lists everything, and removes what Docker no longer has
 
 import { isDeepStrictEqual } from "node:util";
+import { backOff } from "../base/backoff.ts";
 import { pause, systemTimers } from "../base/clock.ts";
 import { ignore, type Job, job } from "../base/jobs.ts";
 import { shellWord } from "../base/shell-word.ts";
@@ -180,7 +181,7 @@ export class Integration {
       do {
         await pause(systemTimers, this.#settleMs ?? SETTLE_MS.first);
         if (this.#closing.signal.aborted) return;
-        this.#settleMs = Math.min(2 * this.#settleMs!, SETTLE_MS.last);
+        this.#settleMs = backOff(this.#settleMs!, SETTLE_MS.last);
         // Another container may join meanwhile.
       } while ((await this.context.host.containers.settle()) > 0 || this.#settleMs === SETTLE_MS.first);
     } finally {

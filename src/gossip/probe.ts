@@ -15,6 +15,7 @@
 // three times a second at most, however many members it has. When one comes back, others may too, so the pauses start again from the
 // shortest.
 
+import { backOff } from "../base/backoff.ts";
 import type { Incarnation } from "./claims.ts";
 import type { GossipStreams, Purpose, Source } from "./datagrams.ts";
 import type { Health } from "./health.ts";
@@ -265,7 +266,7 @@ export class Prober {
     }
     const longestMs = tuning.deadPauseMaxMs * Math.max(1, members.living / PAUSE_MEMBERS);
     this.#deadMs = nowMs + this.#deadPauseMs;
-    this.#deadPauseMs = Math.min(this.#deadPauseMs * 2, longestMs);
+    this.#deadPauseMs = backOff(this.#deadPauseMs, longestMs);
     const sequence = this.#take();
     if (member.isRoaming) this.#parts.post("ping", member, { sequence });
     else for (const address of member.addresses) this.#parts.post("ping", member, { sequence, address });

@@ -8,6 +8,7 @@
 //   A → B   A's digest
 //   B → A   B's digest; if it differs, also B's claims
 //   A → B   A's digest and claims, unless the digests are equal by now
+import { backOff } from "../base/backoff.ts";
 import type { Claim } from "./claims.ts";
 import type { GossipStreams } from "./datagrams.ts";
 import type { GossipMember, Members } from "./members.ts";
@@ -70,7 +71,7 @@ export class Sync {
     if (this.#hasLearned) this.#dueMs = nowMs + this.#intervalMs();
     else {
       this.#dueMs = nowMs + this.#pauseMs;
-      this.#pauseMs = Math.min(this.#pauseMs * 2, this.#intervalMs());
+      this.#pauseMs = backOff(this.#pauseMs, this.#intervalMs());
     }
     // A host without UDP may only reach those to which it has a stream.
     const [streamed] = streams.open().length === 0 ? [] : members.draw(1, random, (one) => !one.isRoaming && streams.isOpen(one.number));

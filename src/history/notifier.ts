@@ -4,6 +4,7 @@
 // The whole URL is a secret, because ntfy's topic works as a password. Messages only name its host.
 
 import { createHash } from "node:crypto";
+import { backOff } from "../base/backoff.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { type ErrorNotice, type ErrorNotices, TEXT_MAX_BYTES } from "./error-notices.ts";
 import type { History } from "./history.ts";
@@ -159,7 +160,7 @@ export class Notifier {
       for (const budget of [this.#budget, this.#budgets[kind]]) budget.spend(this.#options.nowMs());
       this.#failure = null;
     } catch (error) {
-      const waitMs = Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, 2 * (this.#failure?.waitMs ?? 0)));
+      const waitMs = this.#failure === null ? RETRY_MIN_MS : backOff(this.#failure.waitMs, RETRY_MAX_MS);
       this.#failure = { reason: (error as Error).message, atMs: this.#options.nowMs(), waitMs };
     }
     return this.#failure === null;

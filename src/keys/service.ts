@@ -9,6 +9,7 @@
 // It fails closed: a peer whose first state can't be stored has no association, and so no traffic. Nor has a peer while this host may be a
 // clone.
 
+import { backOff } from "../base/backoff.ts";
 import { alreadyExists, invalidArgument } from "../base/errors.ts";
 import type { Machine } from "../base/machine.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
@@ -219,7 +220,7 @@ export class Keys implements KeyService {
         continue;
       }
       if (this.#isHeldBack(peer) || (retry !== null && now < retry.atMs)) continue;
-      const waitMs = retry === null ? RETRY_FIRST_MS : Math.min(retry.waitMs * 2, RETRY_LAST_MS);
+      const waitMs = retry === null ? RETRY_FIRST_MS : backOff(retry.waitMs, RETRY_LAST_MS);
       held.retry = { atMs: now + waitMs, waitMs };
       await this.#failures.repeat(peer, "renew");
     }

@@ -3,6 +3,7 @@
 //
 // Kubernetes' own client isn't used: its informers have been seen to stop without an error, and the node would have kept outdated rules.
 // Here, a watch is replaced if it is silent for longer than the server ever is.
+import { backOff } from "../base/backoff.ts";
 import { pause, type Timers } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { onAbort } from "../base/waiting.ts";
@@ -159,7 +160,7 @@ export class KubernetesWatch {
         if (failures > (isGone ? 2 : 1) || !this.#progress.get(kind)!.isListed)
           this.#report(kind, { ...this.#progress.get(kind)!, failure: (error as Error).message });
       }
-      const longestMs = Math.min(FIRST_RETRY_MS * 2 ** failures, LAST_RETRY_MS);
+      const longestMs = backOff(FIRST_RETRY_MS, LAST_RETRY_MS, failures);
       await pause(timers, longestMs * (0.5 + Math.random() / 2), signal);
     }
   }

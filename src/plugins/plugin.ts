@@ -4,6 +4,7 @@
 //
 // If a plugin refuses a call ({"Err": ...} or {"Error": ...}), the error has the plugin's message, and the code FORBIDDEN or a more
 // specific one. If its answer is missing or invalid, the error is UNAVAILABLE and contains the plugin's name and address.
+import { backOff } from "../base/backoff.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import { describeAddress, findPlugin, type PluginAddress, type PluginFolders } from "./discovery.ts";
 import { type Answer, NotConnected, post } from "./post.ts";
@@ -109,7 +110,7 @@ export class Plugin {
     const { folders, monotonicMs, wait, retryMs, answerMs = ANSWER_MS } = this.#host;
     const deadline = monotonicMs() + (retry ? retryMs : 0);
     const heard = late && ((answer: Answer): void => void (answer.status === 200 && late(jsonOf(answer))));
-    for (let pause = PAUSE_FIRST_MS; ; pause = Math.min(2 * pause, PAUSE_MAX_MS)) {
+    for (let pause = PAUSE_FIRST_MS; ; pause = backOff(pause, PAUSE_MAX_MS)) {
       let reason = `it has no file in ${[...folders.sockets, ...folders.specs].join(", ")}`;
       const address = findPlugin(this.name, folders);
       if (address !== null) {

@@ -7,6 +7,7 @@
 //   changing answers don't have it        ─> each answer has a few of the name's many addresses, so all of them are good
 //
 // Few questions are asked, however many names there are: next() returns a limited number, and the sandboxes take turns.
+import { backOff } from "../base/backoff.ts";
 import { isOpen, KEPT_MS, type OpenAddress, type OpenNames } from "./open-names.ts";
 
 export interface NameQuestion {
@@ -114,7 +115,7 @@ export class NameChecks {
     if (missing.length === 0) {
       // Only closed addresses are left, which are checked less and less often.
       reset(check);
-      pause(Math.min(2 * before, KEPT_MS));
+      pause(backOff(before, KEPT_MS));
       return { back, over: [] };
     }
     check.answers.add([...answer.addresses].sort().join());

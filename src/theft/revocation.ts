@@ -4,6 +4,7 @@
 //
 // All of that is in the cluster's rows, so each manager works on it in the background, with or without a command. If two revoke the same
 // certificate, or an answer is lost, the CA says that it is revoked already.
+import { backOff } from "../base/backoff.ts";
 import type { Clock } from "../base/clock.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import type { NodeView } from "../cluster/admin.ts";
@@ -113,7 +114,7 @@ export class Revoker {
         this.error = (error as Error).message;
         this.#failures.set(one.serial, failuresOf(one) + 1);
         this.#retryAtMs = clock.monotonicMs() + this.#pauseMs;
-        this.#pauseMs = Math.min(2 * this.#pauseMs, RETRY_LAST_MS);
+        this.#pauseMs = backOff(this.#pauseMs, RETRY_LAST_MS);
         break;
       }
     }

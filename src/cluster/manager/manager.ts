@@ -1,5 +1,6 @@
 // A manager: serves the cluster's rows from a store, to its own host and to others. It decides nothing by what it remembers. Each change is
 // committed only if the rows that it was computed from are unchanged, so several managers can serve one store without a leader.
+import { backOff } from "../../base/backoff.ts";
 import { type Clock, pause, type Timers } from "../../base/clock.ts";
 import { forbidden, unavailable, WeftError } from "../../base/errors.ts";
 import { type Job, job } from "../../base/jobs.ts";
@@ -401,7 +402,7 @@ export class Manager {
   async #prove(id: NodeId, facts: HostFacts, disputed: readonly string[], over: AbortSignal): Promise<void> {
     const { answersAt, timers, log } = this.#options;
     const answers = async (address: string): Promise<boolean> => (await answersAt?.(placeAt(address, facts), id)) === true;
-    for (let pauseMs: number = PROOF_MS.first; !over.aborted; pauseMs = Math.min(2 * pauseMs, PROOF_MS.last)) {
+    for (let pauseMs: number = PROOF_MS.first; !over.aborted; pauseMs = backOff(pauseMs, PROOF_MS.last)) {
       if (!(await Promise.all(disputed.map(answers))).includes(false)) {
         log.info({ node: id, addresses: disputed }, "the host has addresses that other hosts had before");
         await this.#nodes.describe(id, facts, disputed);

@@ -2,6 +2,7 @@
 // session moves to another one. In the meantime, the copy stays in force.
 //
 //   joining ─ first batch ─> following ⇄ cut-off        a manager says that the host was removed ─> removed
+import { backOff } from "../../base/backoff.ts";
 import { pause, type Timers, within } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { linkedController, onAbort, race, unlessAborted } from "../../base/waiting.ts";
@@ -211,7 +212,7 @@ export class Session {
       await this.#rest(retryMs * (0.5 + random()), over.signal);
       over.abort();
       if (this.#hurry.signal.aborted) this.#hurry = new AbortController();
-      retryMs = Math.min(2 * retryMs, retryLastMs(this.#options.replica.nodes.size));
+      retryMs = backOff(retryMs, retryLastMs(this.#options.replica.nodes.size));
     }
   }
 

@@ -14,6 +14,7 @@
 // A container that has never run stays off: its user has seen the error, and Compose may have meant it to wait for others. Docker's API
 // doesn't say whether a user has stopped a container, but its recent events do. A `docker stop` after the failure leaves no trace at all,
 // so such a container starts, as it would with Docker's own next start.
+import { backOff } from "../../base/backoff.ts";
 import { ignore } from "../../base/jobs.ts";
 import { lackedDaemon, lackedManager, pluginErrorIn, refusalIn } from "../../diagnostics/sentences.ts";
 import type { DockerContext } from "../host.ts";
@@ -127,7 +128,7 @@ export class FailedStarts {
       await this.forget(id);
     } catch (error) {
       const { message: refusal } = error as Error;
-      const pauseMs = Math.min(2 * (this.#pauses.get(id)?.pauseMs ?? RETRY_MS.first / 2), RETRY_MS.last);
+      const pauseMs = backOff(this.#pauses.get(id)?.pauseMs ?? RETRY_MS.first / 2, RETRY_MS.last);
       this.#pauses.set(id, { pauseMs, untilMs: performance.now() + pauseMs });
       // Weft or Docker is stopping, which has cut the request short.
       if (!(error instanceof DockerRefusal)) return await this.#store(id, failed);

@@ -1,5 +1,6 @@
 // Spaces out the starts of a Caddy that keeps ending. Only starts in the same sandbox count: a door that went with the last domain hasn't
 // failed, and the next one has no log that could show why.
+import { backOff } from "../../base/backoff.ts";
 import { unavailable } from "../../base/errors.ts";
 import { command, remedy, say } from "../../base/phrase.ts";
 import type { SandboxRecord } from "../../records/records.ts";
@@ -21,7 +22,7 @@ export class Starts {
     const last = this.#last;
     const sinceMs = nowMs - last.atMs;
     const count = last.id !== id || last.stamp !== stamp || sinceMs > 2 * RETRY_LAST_MS ? 0 : last.count;
-    if (count > 1 && sinceMs < Math.min(RETRY_FIRST_MS * 2 ** (count - 2), RETRY_LAST_MS))
+    if (count > 1 && sinceMs < backOff(RETRY_FIRST_MS, RETRY_LAST_MS, count - 2))
       throw unavailable(this.#failure ?? say`Caddy keeps ending: ${remedy`${command(`weft logs ${name}`)} shows why`}`);
     this.#last = { id, stamp, count: count + 1, atMs: nowMs };
     this.#failure = "the last start of Caddy failed: the daemon's log says why";

@@ -1,6 +1,7 @@
 // Whether datagrams arrive from a peer, and from where: when the last one arrived, when to send one unasked, and the address and port
 // that its own come from.
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
+import { backOff } from "../../base/backoff.ts";
 import type { AssociationEntry } from "../../datapath/datapath-api.ts";
 import { parseAddress } from "../../net/address.ts";
 import { isRoamingAddress } from "../../net/roaming-address.ts";
@@ -105,7 +106,7 @@ interface Due {
 }
 
 function dueAfter(last: Due, nowMs: number, mostMs: number): Due {
-  const waitMs = Math.min(last.waitMs * 2, mostMs);
+  const waitMs = backOff(last.waitMs, mostMs);
   return { atMs: nowMs + waitMs, waitMs };
 }
 

@@ -8,6 +8,7 @@
 //
 // A host uses a path only while its pings come back on it. What it receives doesn't count, because that proves only the other direction. So
 // each host chooses for itself. Pings follow the traffic: idle pairs send none.
+import { backOff } from "../../base/backoff.ts";
 import { isHostAddress } from "../../net/host-address.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { isStreamAddress } from "../../net/stream-address.ts";
@@ -93,7 +94,7 @@ export class Candidate {
   takeAsk(nowMs: number, isBusy: boolean): boolean {
     const { lastMs, waitMs } = this.#ask;
     if (nowMs - lastMs < Math.min(waitMs, isBusy ? ASK.busyMs : ASK.lastMs)) return false;
-    this.#ask = { lastMs: nowMs, waitMs: Math.min(waitMs * 2, ASK.lastMs) };
+    this.#ask = { lastMs: nowMs, waitMs: backOff(waitMs, ASK.lastMs) };
     this.asked++;
     return true;
   }
@@ -135,7 +136,7 @@ export class Candidate {
   }
 
   holdBack(nowMs: number): void {
-    this.#heldMs = Math.min(HELD_BACK.lastMs, Math.max(HELD_BACK.firstMs, this.#heldMs * 2));
+    this.#heldMs = Math.max(HELD_BACK.firstMs, backOff(this.#heldMs, HELD_BACK.lastMs));
     this.heldUntilMs = nowMs + this.#heldMs;
     this.forgetPings();
   }
@@ -374,7 +375,7 @@ export class Paths {
     const told: Outgoing[] = [];
     if (quietMs < BUSY.withinMs && nowMs >= this.#search.atMs && this.#current !== null) {
       const { waitMs } = this.#search;
-      this.#search = { atMs: nowMs + waitMs, waitMs: Math.min(waitMs * 2, SEARCH.lastMs) };
+      this.#search = { atMs: nowMs + waitMs, waitMs: backOff(waitMs, SEARCH.lastMs) };
       this.#rounds = ROUNDS;
       this.hasSearched = true;
       for (const place of nearby) this.heardOf(place);

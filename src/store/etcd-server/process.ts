@@ -4,6 +4,7 @@ import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readdirSync, statSync, truncateSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
+import { backOff } from "../../base/backoff.ts";
 import { type Clock, pause, type Timers } from "../../base/clock.ts";
 import { unavailable } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
@@ -180,7 +181,7 @@ export class EtcdProcess {
     this.lastError = diagnostic(
       "etcd-stopped",
     )`etcd on this host stopped (${reason}): ${remedy`${first}Weft is starting it again, and its log is ${this.#options.logFile}`}`;
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_LAST_MS);
+    this.#retryMs = backOff(this.#retryMs, RETRY_LAST_MS);
   }
 
   /** Call this when the server answers. */

@@ -8,6 +8,7 @@
 // any manager writes a mark, and no mark is ever deleted, so none may be gone or older than it was. If one is, the data isn't used and
 // listeners get nothing, because hosts would remove networks that are in use. The former data may come back; else the store has to be
 // opened again.
+import { backOff } from "../../base/backoff.ts";
 import { pause, type Timers } from "../../base/clock.ts";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { type Job, job } from "../../base/jobs.ts";
@@ -162,7 +163,7 @@ export class Mirror {
         this.#isCurrent = false;
         this.#wake();
         const rounds = this.#failures - client.members;
-        await pause(timers, this.#isAway ? Math.min(PAUSE_MIN_MS * 2 ** rounds, PAUSE_MAX_MS) : 0, signal);
+        await pause(timers, this.#isAway ? backOff(PAUSE_MIN_MS, PAUSE_MAX_MS, rounds) : 0, signal);
       }
       this.#isCurrent = false;
     }
