@@ -2,17 +2,12 @@
 // restrictions. A newer daemon is fine, because fields are only added.
 import { unavailable } from "../base/errors.ts";
 import { remedy, say } from "../base/phrase.ts";
+import { isAtLeast } from "../base/versions.ts";
 import { VERSION } from "../config/defaults.ts";
 import { PREVIOUS_RELEASE } from "../previous-release/hosts.ts";
 
 /** Reports whether this release works with a daemon of that version. It doesn't if the version can't be read. */
-export function isSupported(version: string): boolean {
-  const [numbers] = /^\d+\.\d+\.\d+/.exec(version) ?? [];
-  if (numbers === undefined) return false;
-  const oldest = PREVIOUS_RELEASE.split(".").map(Number);
-  const differences = numbers.split(".").map((part, at) => Number(part) - oldest[at]!);
-  return (differences.find((difference) => difference !== 0) ?? 0) >= 0;
-}
+export const isSupported = (version: string): boolean => /^\d+\.\d+\.\d+/.test(version) && isAtLeast(version, PREVIOUS_RELEASE);
 
 /** Throws UNAVAILABLE unless the version is supported. `daemon`: "the weft daemon on db-1". */
 export function requireSupported(version: string, daemon: string): void {

@@ -27,8 +27,8 @@
 // Elements can't overlap, because the controller refuses ports that are published already.
 
 import { release } from "node:os";
-import { kernelVersion } from "../base/kernel.ts";
 import { compareText } from "../base/text.ts";
+import { versionNumber } from "../base/versions.ts";
 import { PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { bareAddress, isIpv6 } from "../net/text.ts";
 import { proxyChains, proxySets } from "./docker-proxy.ts";
@@ -44,7 +44,7 @@ import { detourRules, standInMaps, standInRules } from "./stand-ins.ts";
 import { type Collection, chain, collection, collectionLines, outermost, prefixSet, quoted, TABLE } from "./table.ts";
 import type { GatewayMode, NatFamily, NatNetwork, NatPlan, NearRange, Opened, Publication } from "./types.ts";
 
-const LINUX = kernelVersion(release());
+const LINUX = versionNumber(release());
 /** From this version on, rules on the postrouting hook see the interface where a packet arrived. */
 const INPUT_AT_POSTROUTING = 5_005_000;
 /** From this version on, a map can be used like a set. */

@@ -7,10 +7,10 @@
 //   - A list stays where the service has one now, because two differing values would stop the container.
 import { relative } from "node:path";
 import { shellWord } from "../../base/shell-word.ts";
+import { isAtLeast } from "../../base/versions.ts";
 import { allowlistWords } from "../../policy/words.ts";
 import type { ComposeStart } from "../../records/compose-start.ts";
 import { optionsFor } from "../compose/commands.ts";
-import { compareVersions } from "../compose/versions.ts";
 import { applyLine, type Changed, isOfFirstCompose, recreatingCommand } from "./apply.ts";
 import { GATEWAY, lackingGateway, type Placed } from "./bypasses.ts";
 import { type Changes, Judge } from "./check.ts";
@@ -41,7 +41,7 @@ const willBeWeft = ({ driver, key, shared }: Network): boolean => driver === "we
  * than the user deploys with.
  */
 const hasDriverOptions = ({ layout }: Project, { composeVersion }: Service): boolean =>
-  [composeVersion, layout.conversion?.composeVersion || composeVersion].every((one) => compareVersions(one, "2.27.1") >= 0);
+  [composeVersion, layout.conversion?.composeVersion || composeVersion].every((one) => isAtLeast(one, "2.27.1"));
 
 /** Why Weft can't restrict the service. Null: it can. */
 function obstacle({ networkMode, sharesWith }: Service, networks: readonly Network[]): string | null {

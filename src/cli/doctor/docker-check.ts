@@ -3,13 +3,13 @@
 import { basename, dirname } from "node:path";
 import { isService } from "../../api/start-command.ts";
 import { WeftError } from "../../base/errors.ts";
-import { kernelVersion } from "../../base/kernel.ts";
 import { parted, say } from "../../base/phrase.ts";
+import { versionNumber } from "../../base/versions.ts";
 import { DOCKER_PLUGIN } from "../../config/defaults.ts";
 import { type Answers, type Examined, type Finding, note, problem } from "./check.ts";
 
 /** The first kernel with nftables tables that end with their owner. */
-const NAMES_KERNEL = kernelVersion("5.12");
+const NAMES_KERNEL = versionNumber("5.12");
 
 interface Network {
   readonly Id: string;
@@ -57,7 +57,7 @@ export async function docker({ daemon, settings, host }: Examined): Promise<Find
   const unnamed = `Weft can't resolve the names of these containers, so only their aliases work: ${unknown.join(", ")}`;
   return [
     ...(unknown.length === 0 ? [] : [note(unnamed, "rename the sandboxes that have these names, or restart the containers")]),
-    whatItGets(daemon, Version, kernelVersion(host.read("/proc/sys/kernel/osrelease") ?? "") >= NAMES_KERNEL),
+    whatItGets(daemon, Version, versionNumber(host.read("/proc/sys/kernel/osrelease") ?? "") >= NAMES_KERNEL),
   ];
 }
 

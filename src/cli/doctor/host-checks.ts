@@ -4,9 +4,10 @@
 import { join } from "node:path";
 import type { Diagnostic__Output } from "../../api/generated/weft/v1/Diagnostic.ts";
 import { orNull, WeftError } from "../../base/errors.ts";
-import { breaksEqualTrains, kernelVersion } from "../../base/kernel.ts";
+import { breaksEqualTrains } from "../../base/kernel.ts";
 import { parted, say } from "../../base/phrase.ts";
 import { SERVES_HOST } from "../../base/platform.ts";
+import { versionNumber } from "../../base/versions.ts";
 import { acceptCommand } from "../../diagnostics/accepted.ts";
 import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { addressBits, type Family, formatAddress } from "../../net/address.ts";
@@ -202,7 +203,7 @@ const OWNED_TABLES = 5_012_000;
 
 /** Weft turns forwarding on, and only its rules limit that. What keeps them through a flush can't outlive Weft's container. */
 async function firewallReloads({ host }: Examined): Promise<Finding[] | null> {
-  if (!SERVES_HOST && kernelVersion(host.read("/proc/sys/kernel/osrelease") ?? "") >= OWNED_TABLES) return null;
+  if (!SERVES_HOST && versionNumber(host.read("/proc/sys/kernel/osrelease") ?? "") >= OWNED_TABLES) return null;
   if (!host.names("/run/systemd/units").includes("invocation:nftables.service")) return null;
   if (!/^\s*flush ruleset/m.test(host.read("/etc/nftables.conf") ?? "")) return [];
   const text = "reloading nftables removes Weft's rules, and if the daemon is stopped then, this host routes for everyone";

@@ -6,7 +6,8 @@ import { PORTS } from "../../../wasm/shared/layout.ts";
 import { MTU_MAX, MTU_MIN, PORT_MAX } from "../../../wasm/shared/limits.ts";
 import { VID_MAX } from "../../../wasm/shared/protocol.ts";
 import { addressInUse, invalidArgument } from "../../base/errors.ts";
-import { breaksEqualTrains, kernelVersion } from "../../base/kernel.ts";
+import { breaksEqualTrains } from "../../base/kernel.ts";
+import { versionNumber } from "../../base/versions.ts";
 import { macWords } from "../address-codec.ts";
 import { checkName, checkRange, checkUnicast } from "./checks.ts";
 import { DOMAIN_INDEXES, domains } from "./domains.ts";
@@ -161,7 +162,7 @@ function checkInterfaceName(name: string): void {
  * kernel would break them, because its frames may leave through a NIC.
  */
 export function takesUdpGso(kernelRelease: string, isHost: boolean): boolean {
-  return kernelVersion(kernelRelease) >= 6_002_000 && !(isHost && breaksEqualTrains(kernelRelease));
+  return versionNumber(kernelRelease) >= 6_002_000 && !(isHost && breaksEqualTrains(kernelRelease));
 }
 
 const KERNEL = release();

@@ -11,11 +11,12 @@ import { promisify } from "node:util";
 import { unavailable, WeftError } from "../../base/errors.ts";
 import { responseTo } from "../../base/http-response.ts";
 import { remedy, say } from "../../base/phrase.ts";
+import { isAtLeast } from "../../base/versions.ts";
 import type { Json } from "../../store/store.ts";
 
 /** Older ones end all websockets at each change of their configuration. */
-const OLDEST = { major: 2, minor: 8 };
-export const NEEDED = `Caddy ${OLDEST.major}.${OLDEST.minor} or newer`;
+const OLDEST = "2.8";
+export const NEEDED = `Caddy ${OLDEST} or newer`;
 /** With hundreds of names and a busy machine, a change takes seconds. */
 const ANSWER_MS = 30_000;
 const PING_MS = 5000;
@@ -30,12 +31,7 @@ export interface Caddy {
   readonly stamp: string;
 }
 
-export function isUsable(version = ""): boolean {
-  const [major = 0, minor = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
-  return major > OLDEST.major || (major === OLDEST.major && minor >= OLDEST.minor);
-}
-
-export const isAtLeast = (version: string, oldest: string): boolean => version.localeCompare(oldest, "en", { numeric: true }) >= 0;
+export const isUsable = (version = ""): boolean => isAtLeast(version, OLDEST);
 
 /** Reports whether it removes request headers with _ or . in their names. Weft's own build doesn't (packaging/caddy). */
 export const dropsHeaders = (version: string): boolean => isAtLeast(version, "2.11.4") && !version.endsWith("-weft");

@@ -2,11 +2,12 @@
 // certificates. A door doesn't: it writes no key, and asks no authority.
 //
 // One server has both ports. A request passes its routes in order: challenges, its client, and those of its name (name-routes.ts).
+import { isAtLeast } from "../../base/versions.ts";
 import { isPrivateName } from "../../net/domain.ts";
 import type { Json } from "../../store/store.ts";
 import { answer, NOTHING_HERE, type Route, SharedRoutes, UNAVAILABLE } from "../caddy-json.ts";
 import { CHALLENGE_AUTOMATION, challengeRoutes } from "../certificates/challenges.ts";
-import { dropsHeaders, INITIAL_CONFIG, isAtLeast } from "../process/caddy.ts";
+import { dropsHeaders, INITIAL_CONFIG } from "../process/caddy.ts";
 import { accessLog } from "./access-log.ts";
 import { clientRoutes } from "./clients.ts";
 import { GUESS_LOG, WRONG_PASSWORD } from "./guesses.ts";

@@ -13,13 +13,13 @@
 //
 // An old Caddy sends all h2c calls for one address over one connection. With it, each call goes to a random bucket.
 import { createHash } from "node:crypto";
+import { isAtLeast } from "../../base/versions.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { Dialled, ServiceMemberView } from "../../controller/types.ts";
 import { leadsToMembers } from "../../net/domain.ts";
 import { bracketed } from "../../net/text.ts";
 import { domainPorts } from "../../records/domains.ts";
 import type { ServiceRecord } from "../../records/records.ts";
-import { isAtLeast } from "../process/caddy.ts";
 import { type Backend, keptFile, keptTarget } from "./kept.ts";
 import type { Site } from "./sites.ts";
 import type { StateFiles } from "./state-files.ts";

@@ -11,9 +11,10 @@ import type { Logger } from "../../base/log.ts";
 import { documentPath } from "../../base/paths.ts";
 import { findProgram } from "../../base/programs.ts";
 import { readText } from "../../base/read-text.ts";
+import { isAtLeast } from "../../base/versions.ts";
 import { race } from "../../base/waiting.ts";
 import { type Diagnostic, diagnostic, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { numbersOf, wrongStep } from "../etcd/version.ts";
+import { wrongStep } from "../etcd/version.ts";
 import { isAboutData, lastWords } from "./last-words.ts";
 
 const PROGRAM = "etcd";
@@ -49,8 +50,7 @@ export async function checkProgram(present = ""): Promise<void> {
   const program = findEtcd();
   const { stdout } = await promisify(execFile)(program, ["--version"]);
   const version = /etcd Version: (\S+)/.exec(stdout)?.[1] ?? "";
-  const [major = 0, minor = 0] = numbersOf(version);
-  if (major < 3 || (major === 3 && minor < 4)) {
+  if (!isAtLeast(version, "3.4")) {
     throw unavailable(
       say`${program} has version ${version || "unknown"}, but Weft needs etcd 3.4 or newer: ${remedy`install a newer version in a folder that comes first in PATH`}`,
     );

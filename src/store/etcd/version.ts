@@ -1,4 +1,5 @@
 // Which versions of etcd Weft advises against, and which upgrade steps are possible. Weft works with all versions from 3.4 on.
+import { numbersOf } from "../../base/versions.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 
 /**
@@ -14,14 +15,11 @@ const SOUND_3_6 = 9;
  */
 const LAST_3_5 = 26;
 
-/** "3.4.23" -> [3, 4, 23] */
-export const numbersOf = (version: string): readonly number[] => version.split(/[.-]/, 3).map(Number);
-
 const STEPS = `on all of its hosts, first to the newest 3.5 (3.5.${LAST_3_5} or later), and only then to 3.6, without skipping a minor version`;
 
 /** What an administrator should know about this version; null: nothing. */
 export function outdated(version: string): Diagnostic | null {
-  const [major = 0, minor = 0, patch = 0] = numbersOf(version);
+  const [major, minor, patch] = numbersOf(version);
   if (version === "" || major > 3 || minor > 6) return null;
   const advise = diagnostic("etcd-outdated");
   if (minor === 6) {
@@ -35,8 +33,8 @@ export function outdated(version: string): Diagnostic | null {
 
 /** Why a program of version `next` can't continue with the data that `present` wrote, or join its members; null: it can. Empty: unknown. */
 export function wrongStep(present: string, next: string): string | null {
-  const [, from = 0, patch = 0] = numbersOf(present);
-  const [major = 0, to = 0] = numbersOf(next);
+  const [, from, patch] = numbersOf(present);
+  const [major, to] = numbersOf(next);
   if (present === "" || major !== 3 || to <= from) return null;
   const isReady = from !== 5 || patch >= LAST_3_5;
   if (to === from + 1 && isReady) return null;

@@ -1,7 +1,7 @@
 // The ruleset as a function: what stands in it for which plan, and that nft takes every one (`nft -c`, in a namespace of its own).
 import { spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
-import { kernelVersion } from "../../../src/base/kernel.ts";
+import { versionNumber } from "../../../src/base/versions.ts";
 import { NO_RULES, replacement, rulesOf } from "../../../src/nat/rules.ts";
 import type { NatNetwork, NatPlan, Opened, Publication } from "../../../src/nat/types.ts";
 
@@ -141,7 +141,7 @@ describe("the ruleset", () => {
   it("uses what the kernel has: the interface of origin at postrouting, maps as sets", () => {
     const rules = (linux: number): string[] =>
       [...ruleset(plan([network("br-a")]), NONE, linux).matchAll(/chain weft_late|iifname @weft_bridges goto weft_masked/g)].map(String);
-    expect(["4.18", "5.4", "5.5", "6.4", "6.5"].map(kernelVersion).map(rules)).toEqual([
+    expect(["4.18", "5.4", "5.5", "6.4", "6.5"].map(versionNumber).map(rules)).toEqual([
       [],
       [],
       ["iifname @weft_bridges goto weft_masked"],

@@ -1,14 +1,14 @@
 // Every text that Weft gives to libnftables as a table, and a library that rejects some of them.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { kernelVersion } from "../../../src/base/kernel.ts";
+import { versionNumber } from "../../../src/base/versions.ts";
 import { rootlessRules } from "../../../src/daemon/rootless.ts";
 import { gvproxyRules } from "../../../src/gvproxy/network.ts";
 import { sampleRulesets } from "../../../src/nat/sample-rules.ts";
 
 /** As this kernel gets them, and an old one. */
 export const allRulesets = (): string[] => [
-  ...new Set([...sampleRulesets(), ...sampleRulesets(kernelVersion("4.18"))]),
+  ...new Set([...sampleRulesets(), ...sampleRulesets(versionNumber("4.18"))]),
   rootlessRules(false),
   gvproxyRules("192.168.127.254", "10.0.2.2", false),
 ];

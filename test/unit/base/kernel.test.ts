@@ -1,6 +1,7 @@
 // What is known of kernels by their release.
 import { expect, it } from "vitest";
-import { breaksEqualTrains, kernelVersion } from "../../../src/base/kernel.ts";
+import { breaksEqualTrains } from "../../../src/base/kernel.ts";
+import { versionNumber } from "../../../src/base/versions.ts";
 import { takesUdpGso } from "../../../src/datapath/tables/ports.ts";
 
 it.each([
@@ -20,7 +21,7 @@ it.each([
 
 it("compares versions by number", () => {
   const releases = ["5.5", "5.10.0-35-amd64", "6.1.0", "6.1.12+deb12", "6.10", "7.0.2-6-pve"];
-  const versions = releases.map(kernelVersion);
+  const versions = releases.map(versionNumber);
   expect(versions).toEqual(versions.toSorted((a, b) => a - b));
   expect(new Set(versions).size).toBe(releases.length);
 });
