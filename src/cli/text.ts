@@ -81,7 +81,7 @@ export function amount(value: number | bigint, unit = ""): string {
   return "";
 }
 
-/** 97200 -> "1d 3h", 306 -> "5m 6s" */
+/** 97200 -> "1d 3h", 306 -> "5m 6s". Intl.DurationFormat neither chooses the units nor prints "0s", and takes 30 ms to load. */
 export function span(seconds: number): string {
   const units: [string, number][] = [
     ["d", 86400],
