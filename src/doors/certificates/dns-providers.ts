@@ -1,7 +1,8 @@
 // What an administrator may give as the DNS provider of a zone. The variables have lego's names, which Traefik's users already have in
 // their files. packaging/acme/providers.go has the other end.
 //
-// No message quotes a value or a line: any of them may be a secret in the wrong place.
+// No message quotes a value or a line: any of them may be a secret in the wrong place. dotenv and Node's `parseEnv` aren't used,
+// because they would silently cut a secret at a #, expand \n in it, and skip a mistyped line.
 import { invalidArgument } from "../../base/errors.ts";
 import { checkDomainName, hasEnding, isPrivateName, isWildcard } from "../../net/domain.ts";
 import type { DnsAccess } from "./dns-zones.ts";
