@@ -61,7 +61,8 @@ export const ANY_PORT: Ports = { protocol: "any", first: 0, last: PORT_MAX };
 export const isComposeName = (name: string): boolean => name.includes("/") && parseComposeReference(name) !== null;
 
 /** Starts messages. */
-type ListName = "egress" | "ingress";
+export const DIRECTIONS = ["egress", "ingress"] as const;
+type ListName = (typeof DIRECTIONS)[number];
 
 const EXAMPLES: Readonly<Record<ListName, string>> = {
   egress: "a name (github.com, *.example.com:443, db:5432), an address (10.1.0.0/16), internet or none",

@@ -1,10 +1,11 @@
 // Finds what would keep a service's lists from restricting all its traffic, before they are applied. For running containers, `weft status`
 // says the same (controller/views/bypasses.ts and veths.ts). docs/policies.md has the cases under "Limits".
+//
+// The two have no rule in common: this file predicts Docker's routes from a Compose file, and the controller reads the container's.
 import { someOf } from "../../base/text.ts";
-import type { Allowed } from "../../policy/words.ts";
+import { type Allowed, DIRECTIONS } from "../../policy/words.ts";
 import type { Network, Service } from "./project.ts";
 
-export const DIRECTIONS = ["egress", "ingress"] as const;
 export type Direction = (typeof DIRECTIONS)[number];
 export type Lists = { [direction in Direction]?: readonly Allowed[] };
 

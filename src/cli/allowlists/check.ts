@@ -5,9 +5,9 @@ import { withAzure } from "../../policy/clouds.ts";
 import { allowedAs, allowsLookup } from "../../policy/led-names.ts";
 import { coversPort, isListed } from "../../policy/listed.ts";
 import { isNeverOpened } from "../../policy/rules.ts";
-import { type Allowed, allowsAllLookups, isComposeName, opensPrivate, readEgress, widened } from "../../policy/words.ts";
+import { type Allowed, allowsAllLookups, DIRECTIONS, isComposeName, opensPrivate, readEgress, widened } from "../../policy/words.ts";
 import { DOOR } from "../../records/doors.ts";
-import { bypassesOf, DIRECTIONS, type Direction, foreignExit, hasList, type Lists, type Placed } from "./bypasses.ts";
+import { bypassesOf, type Direction, foreignExit, hasList, type Lists, type Placed } from "./bypasses.ts";
 import {
   addressesOf,
   askedNames,

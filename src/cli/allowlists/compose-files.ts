@@ -4,7 +4,7 @@ import { orNull, WeftError } from "../../base/errors.ts";
 import { SERVES_HOST } from "../../base/platform.ts";
 import { givesNetAdmin, hostAccessOf } from "../../net/capabilities.ts";
 import { AUDIT_LABEL } from "../../policy/audit.ts";
-import { type Allowed, allowlistWords, readEgress, requestedWords } from "../../policy/words.ts";
+import { type Allowed, allowlistWords, DIRECTIONS, readEgress, requestedWords } from "../../policy/words.ts";
 import { misspeltLists } from "../../records/label-spelling.ts";
 import { Compose } from "../compose/compose.ts";
 import { type Config, unescaped } from "../compose/config.ts";
@@ -22,7 +22,7 @@ import {
 import type { Environment } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
 import { textOf } from "../policy-files.ts";
-import { DIRECTIONS, hasList, type Lists } from "./bypasses.ts";
+import { hasList, type Lists } from "./bypasses.ts";
 import { type Changes, noChanges, type Settings, type Written } from "./check.ts";
 
 /** Returns a text with the values of its variables. Throws if it can't. */

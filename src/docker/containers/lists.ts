@@ -10,15 +10,13 @@
 import { invalidArgument, WeftError } from "../../base/errors.ts";
 import { label, remedy, say } from "../../base/phrase.ts";
 import { AUDIT_LABEL, isAudit, type OwnLists } from "../../policy/audit.ts";
-import { allowlistWords, requestedWords } from "../../policy/words.ts";
+import { allowlistWords, DIRECTIONS, requestedWords } from "../../policy/words.ts";
 import type { Labels } from "../../projects/labels.ts";
 import { composeReference } from "../../records/compose-references.ts";
 import { misspeltLists } from "../../records/label-spelling.ts";
 import { composeNamesOf } from "../../records/projects.ts";
 import type { LabelledContainer, SortedLabels } from "../labels.ts";
 import type { DockerEndpoint, DockerRecords, Lists } from "../records.ts";
-
-const DIRECTIONS = ["egress", "ingress"] as const;
 
 /** Reads the lists among options or labels. Throws INVALID_ARGUMENT. */
 export function listsIn(given: Readonly<Record<string, unknown>> | null | undefined, wanted: readonly (keyof Lists)[] = DIRECTIONS): Lists {
