@@ -9,7 +9,7 @@
 // Faults follow names, so a sandbox that is recreated during a fault is affected again. Other hosts whose sandboxes are named have the
 // fault too (across-hosts.ts).
 
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { threadsMs } from "../base/clock.ts";
 import { forbidden, notFound, unavailable } from "../base/errors.ts";
 import { TrackedMap } from "../base/tracked.ts";
@@ -70,7 +70,7 @@ interface Active {
 type FaultLog = (level: "info" | "warn", message: string, fields: Readonly<Record<string, unknown>>) => void;
 
 /** The same for the same sandbox in each run, whatever its port's number. */
-const numberOf = (name: string): number => createHash("sha256").update(name).digest().readUInt32LE();
+const numberOf = (name: string): number => hash("sha256", name, "buffer").readUInt32LE();
 
 /**
  * Selected sandboxes and machines that aren't on this host, by address. `near`: the networks on which a sandbox of this host is affected.

@@ -3,7 +3,7 @@
 //
 // The whole URL is a secret, because ntfy's topic works as a password. Messages only name its host.
 
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { backOff } from "../base/backoff.ts";
 import { type Diagnostic, diagnostic, remedy } from "../diagnostics/diagnostic.ts";
 import { type ErrorNotice, type ErrorNotices, TEXT_MAX_BYTES } from "./error-notices.ts";
@@ -108,7 +108,7 @@ export class Notifier {
 
   constructor(options: NotifierOptions) {
     this.#options = options;
-    this.#urlHash = createHash("sha256").update(options.url.href).digest("hex");
+    this.#urlHash = hash("sha256", options.url.href);
   }
 
   /** Call it every few seconds. Never rejects. */

@@ -1,5 +1,5 @@
 // Reads what distinguishes this machine from a clone of it.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { Machine } from "../base/machine.ts";
 import { hostPath } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
@@ -12,7 +12,7 @@ const NO_MAC = /^[0:]*$/;
 /** machine-id(5) asks programs not to store the ID itself. It is "uninitialized" during the first boot. */
 function hashOf(path: string): string {
   const text = readText(path)?.trim().toLowerCase() ?? "";
-  return /^[0-9a-f-]{32,}$/.test(text) ? createHash("sha256").update(`weft ${text}`).digest("hex").slice(0, HASH_DIGITS) : "";
+  return /^[0-9a-f-]{32,}$/.test(text) ? hash("sha256", `weft ${text}`).slice(0, HASH_DIGITS) : "";
 }
 
 /**

@@ -1,6 +1,6 @@
 // Translates the API server's objects into those of a Weft cluster: nodes are hosts, their pod ranges are ranges of one routed network, and
 // pods are endpoints. Everything follows from names and addresses, so nodes reach each other without exchanging anything.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { memo } from "../base/memo.ts";
 import { shortId } from "../base/text.ts";
 import { DIRECT } from "../cluster/host-traits.ts";
@@ -31,15 +31,13 @@ export const POD_NETWORK = "pods";
 /** Prefix length of a node's range, in case its cluster assigns other lengths. Nothing is claimed with it. */
 const RANGE_LENGTHS = { 4: 24, 6: 64 } as const;
 
-const hash = (text: string): string => createHash("sha256").update(text).digest("hex");
+export const POD_NETWORK_ID: Id = hash("sha256", "the pod network of Kubernetes");
 
-export const POD_NETWORK_ID: Id = hash("the pod network of Kubernetes");
-
-export const nodeId = (name: string): NodeId => hash(`node ${name}`).slice(0, 32);
+export const nodeId = (name: string): NodeId => hash("sha256", `node ${name}`).slice(0, 32);
 
 /** A locally administered MAC as a number. The node uses it on the link between nodes (drivers/routed/transit.ts). */
 const nodeNumber = (name: string): number => {
-  const bytes = createHash("sha256").update(name).digest();
+  const bytes = hash("sha256", name, "buffer");
   return ((bytes[0]! & 0xfc) | 0x02) * 2 ** 40 + bytes.readUIntBE(1, 5);
 };
 
@@ -165,7 +163,7 @@ const outside = ({ node, ipv4, ipv6 }: EndpointRow, { prefixes }: NodeRanges): [
 export function endpointRow(pod: PodObject, namespace: NamespaceObject | undefined, keys: readonly string[]): EndpointRow | null {
   const { name, uid, node, addresses, isOnHostNetwork, hasEnded } = pod;
   if (isOnHostNetwork || hasEnded || addresses.length === 0 || node === "" || namespace === undefined) return null;
-  const id = hash(`pod ${uid}`);
+  const id = hash("sha256", `pod ${uid}`);
   return {
     ...{ id, networkId: POD_NETWORK_ID, node: nodeId(node), name: podName(pod), sandboxId: id, hostname: name, aliases: [] },
     ...{ mac: null, ipv4: withLength(addresses, 4), ipv6: withLength(addresses, 6), linkLocal: [], serves: [] },
@@ -175,7 +173,7 @@ export function endpointRow(pod: PodObject, namespace: NamespaceObject | undefin
 
 /** The addresses of a service, which no pod has. A load balancer gets a separate row. */
 export function serviceRow({ name, addresses, labels }: ServiceStation): EndpointRow {
-  const id = hash(`service ${name} ${addresses.join()}`);
+  const id = hash("sha256", `service ${name} ${addresses.join()}`);
   return {
     ...{ id, networkId: POD_NETWORK_ID, node: "", name, sandboxId: id, hostname: "", aliases: [], mac: null, linkLocal: [], serves: [] },
     ...{ ipv4: withLength(addresses, 4), ipv6: withLength(addresses, 6), labels },

@@ -4,7 +4,7 @@
 // Three things keep others out. The secret is in the address after the "#", which browsers never send, and the page sends it in a header.
 // The name in `Host` must be a loopback name, because a website could make its own name lead here (DNS rebinding). And requests from other
 // websites are refused, based on `Origin` and `Sec-Fetch-Site`.
-import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
+import { hash, randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -37,7 +37,7 @@ export interface MapServer {
   close(): Promise<void>;
 }
 
-const sha256 = (text: string): Buffer => createHash("sha256").update(text).digest();
+const sha256 = (text: string): Buffer => hash("sha256", text, "buffer");
 
 /** Returns the headers of all answers. The page may only run its own script, and only connect to this server. */
 function headersFor(page: string): Record<string, string> {

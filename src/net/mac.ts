@@ -1,7 +1,7 @@
 // MAC addresses as canonical text, "02:42:0a:00:00:02", because the control plane only compares and shows them. They are generated as in
 // Docker: 02:42 (locally administered, unicast), followed by the IPv4 address on overlays, where an address must have the same MAC on every
 // host, and by random bytes on bridges. An IPv6 address doesn't fit into a MAC, so its hash is used.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { invalidArgument } from "../base/errors.ts";
 import { type Address, addressBytes } from "./address.ts";
 
@@ -41,7 +41,7 @@ export const macToNumber = (mac: string): number => Number.parseInt(mac.replaceA
 export function macFromAddress(address: Address): string {
   const bytes = addressBytes(address);
   if (address.family === 4) return hex([0x02, 0x42, ...bytes]);
-  const [first = 0, ...rest] = createHash("sha256").update(bytes).digest().subarray(0, 6);
+  const [first = 0, ...rest] = hash("sha256", bytes, "buffer").subarray(0, 6);
   return hex([(first & 0xfc) | 0x02, ...rest]);
 }
 

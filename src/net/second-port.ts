@@ -1,5 +1,5 @@
 // The second UDP port for the fast path (wasm/tables/second-port.ts).
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { FAST_COOKIE_MAX, SECOND_PORT_DISTANCE } from "../../wasm/shared/abi.ts";
 import { namespaceLifetime } from "../base/lifetime.ts";
 
@@ -21,6 +21,6 @@ let cookie = 0;
 export function secondPortOf(vxlanPort: number): SecondPort | null {
   const port = secondPortNumber(vxlanPort);
   if (port === null) return null;
-  cookie ||= 1 + (createHash("sha256").update(namespaceLifetime()).digest().readUInt32BE(0) % FAST_COOKIE_MAX);
+  cookie ||= 1 + (hash("sha256", namespaceLifetime(), "buffer").readUInt32BE(0) % FAST_COOKIE_MAX);
   return { port, first: vxlanPort, cookie };
 }

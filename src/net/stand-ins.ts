@@ -5,7 +5,7 @@
 // Other hosts have the same private subnets, so a container can't keep its own address at the cluster's door. The host's address would
 // make it a local visitor of all private sites. So it gets a *stand-in*: a reserved address that says which host it is on, and which
 // private names it may visit. A door that doesn't know the address takes it for a stranger's.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { type Family, formatAddress } from "./address.ts";
 import { formatPrefix, parsePrefix } from "./prefix.ts";
 
@@ -30,7 +30,7 @@ export const programsStandIn = (host: number, family: Family): string => formatA
 
 /** A list without private names never shares its address with one that has some. */
 export function standInAddress(host: number, names: readonly string[], family: Family): string {
-  const digest = createHash("sha256").update(names.toSorted().join(" ")).digest();
+  const digest = hash("sha256", names.toSorted().join(" "), "buffer");
   const list = names.length === 0 ? 1 : 2 + (digest.readUInt32BE() % (2 ** LIST_BITS - 3));
   return formatAddress({ family, value: firstOf(host, family) + BigInt(list) });
 }

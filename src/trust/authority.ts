@@ -7,16 +7,7 @@
 //
 // Hosts don't renew their certificates periodically, because an attacker with a stolen key could do the same. Removing the host from the
 // cluster locks out both.
-import {
-  createHash,
-  createPrivateKey,
-  createPublicKey,
-  generateKeyPairSync,
-  type KeyObject,
-  sign,
-  verify,
-  X509Certificate,
-} from "node:crypto";
+import { createPrivateKey, createPublicKey, generateKeyPairSync, hash, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import { invalidArgument } from "../base/errors.ts";
 import { AUTHORITY_USAGE, alternativeNames, authorityKeyId, keyId, NODE_USAGE, nameIn, signed, subjectKeyId } from "./x509.ts";
 
@@ -142,5 +133,4 @@ export function issueCertificate(authority: Authority, { publicKey: pem, node, i
 }
 
 /** Returns the SHA-256 of a certificate in PEM or DER as lower-case hexadecimal digits. If the PEM has several, the first one counts. */
-export const fingerprint = (certificate: string | Uint8Array): string =>
-  createHash("sha256").update(new X509Certificate(certificate).raw).digest("hex");
+export const fingerprint = (certificate: string | Uint8Array): string => hash("sha256", new X509Certificate(certificate).raw);

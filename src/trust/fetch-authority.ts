@@ -1,6 +1,6 @@
 // The first step of joining: asks a manager for the certificate of its cluster's authority, and compares it with the hash in the token.
 // Nothing secret is sent. gRPC can't do this, because it needs the authority before it connects.
-import { createHash, type X509Certificate } from "node:crypto";
+import { hash, type X509Certificate } from "node:crypto";
 import { connect, type TLSSocket } from "node:tls";
 import { invalidArgument, unavailable, type WeftError } from "../base/errors.ts";
 import { onAbort } from "../base/waiting.ts";
@@ -87,7 +87,7 @@ function issuersOf({ issuerCertificate: next }: X509Certificate): X509Certificat
 
 /** Finds the expected authority among the certificates that the server sent, and verifies that it signed the server's. */
 function authorityOf(server: X509Certificate, expected: Uint8Array, manager: string): X509Certificate {
-  const found = issuersOf(server).find(({ raw }) => createHash("sha256").update(raw).digest().equals(expected));
+  const found = issuersOf(server).find(({ raw }) => hash("sha256", raw, "buffer").equals(expected));
   if (found !== undefined && !server.verify(found.publicKey)) {
     // This may be a manager that was off when the authority was replaced, or an impostor. Other managers can be asked.
     throw unavailable(

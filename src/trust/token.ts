@@ -4,7 +4,7 @@
 //   WEFT-1-<SHA-256 of the authority's certificate: 52 letters>-<secret: 16 bytes, checksum: 4 bytes; 32 letters>
 //
 // Letters are base32 (RFC 4648) without padding. The checksum is the start of SHA-256(hash ‖ secret), and detects typing errors.
-import { createHash, randomBytes } from "node:crypto";
+import { createHash, hash, randomBytes } from "node:crypto";
 import { invalidArgument, type WeftError } from "../base/errors.ts";
 
 export interface Token {
@@ -111,4 +111,4 @@ function checkLetters(text: string, parts: readonly string[]): void {
 export const newSecret = (): Uint8Array => new Uint8Array(randomBytes(SECRET_BYTES));
 
 /** What the cluster stores for a secret. A random secret of this length needs no salt and no slow hash. */
-export const hashSecret = (secret: Uint8Array): string => createHash("sha256").update(secret).digest("hex");
+export const hashSecret = (secret: Uint8Array): string => hash("sha256", secret);

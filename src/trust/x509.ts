@@ -1,5 +1,5 @@
 // Writes certificates: X.509 (RFC 5280) with ECDSA on P-256.
-import { createHash, type KeyObject, randomBytes, sign, X509Certificate } from "node:crypto";
+import { hash, type KeyObject, randomBytes, sign, X509Certificate } from "node:crypto";
 import { addressBytes, parseAddress } from "../net/address.ts";
 import { bits, generalizedTime, objectId, octets, sequence, set, TRUE, tagged, taggedBytes, text, unsigned, utcTime } from "./der.ts";
 
@@ -22,8 +22,7 @@ export const between = (fromMs: number, untilMs: number): Buffer => sequence(tim
 const encoded = (key: KeyObject): Buffer => key.export({ type: "spki", format: "der" });
 
 /** RFC 7093, method 1. It links a certificate to its issuer's. */
-export const keyId = (key: KeyObject): Buffer =>
-  createHash("sha256").update(encoded(key).subarray(-POINT_BYTES)).digest().subarray(0, KEY_ID_BYTES);
+export const keyId = (key: KeyObject): Buffer => hash("sha256", encoded(key).subarray(-POINT_BYTES), "buffer").subarray(0, KEY_ID_BYTES);
 
 // ── extensions (RFC 5280, 4.2.1) ──
 

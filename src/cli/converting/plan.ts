@@ -1,6 +1,6 @@
 // Everything that a conversion needs, to finish or to go back. It is a file in the project's folder while the conversion runs, because
 // after an interruption nothing else tells which containers were running.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -87,7 +87,7 @@ export type Guest = Plan["guests"][number];
 /** The new state of a plan, or the previous one. */
 export type Side = "to" | "from";
 
-export const digestOf = (config: Config): string => createHash("sha256").update(apartFromWeft(config)).digest("hex");
+export const digestOf = (config: Config): string => hash("sha256", apartFromWeft(config));
 
 export const servicesOf = (containers: readonly Before[]): string[] => [...new Set(containers.map(({ service }) => service))].sort();
 

@@ -1,5 +1,5 @@
 // Limits: which ports' sandboxes may only send to some addresses, or only accept connections from some. Their rules (rules.ts) list these.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import {
   LIMIT_AUDITS_CALLERS,
   LIMIT_AUDITS_SENDER,
@@ -47,8 +47,8 @@ export interface LimitCalls {
 
 /** Identifies the port's sandbox to each engine, in two words. */
 export function ownerOf(port: string): [high: number, low: number] {
-  const hash = createHash("sha256").update(port).digest();
-  return [hash.readUInt32BE(0), hash.readUInt32BE(4)];
+  const digest = hash("sha256", port, "buffer");
+  return [digest.readUInt32BE(0), digest.readUInt32BE(4)];
 }
 
 const listsOf = ({ lists, isSilent, audited }: LimitDeclaration): number[] =>

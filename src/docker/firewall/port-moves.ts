@@ -3,7 +3,7 @@
 //
 // Ports are left out if the new settings end them on purpose, as `internal` does, or if Docker chooses their number anew at each start.
 
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { orNull } from "../../base/errors.ts";
 import { INTERFACE_KEY } from "../../controller/changes/networks/idle-bridge.ts";
 import type { PortRestriction } from "../../controller/plan/port-restrictions.ts";
@@ -39,7 +39,7 @@ const ON_LAN = ["macvlan", "ipvlan"];
 
 /** Without the option, the name is as unpredictable as Docker's id. This one has the same form. */
 export function plannedState({ spansHosts, ...network }: PlannedNetwork): NetworkState {
-  const generated = `${spansHosts ? "ov" : "br"}-${createHash("sha256").update(network.name).digest("hex").slice(0, 12)}`;
+  const generated = `${spansHosts ? "ov" : "br"}-${hash("sha256", network.name).slice(0, 12)}`;
   return { ...network, interfaceName: (!spansHosts && network.options[INTERFACE_KEY]) || generated };
 }
 

@@ -3,7 +3,7 @@
 //
 // Caddy starts with an empty storage, so it orders each name once and at once. The issuer decides when to order and to try again.
 import { spawn } from "node:child_process";
-import { createHash, createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
+import { createPrivateKey, createPublicKey, hash, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
@@ -27,7 +27,7 @@ export const proxyVariables = (): NodeJS.ProcessEnv =>
 /** RFC 7638. `key`: of P-256, in PEM. */
 export function thumbprintOf(key: string): string {
   const { crv, kty, x, y } = createPublicKey(key).export({ format: "jwk" });
-  return createHash("sha256").update(JSON.stringify({ crv, kty, x, y })).digest("base64url");
+  return hash("sha256", JSON.stringify({ crv, kty, x, y }), "base64url");
 }
 
 export interface AcmeOptions {

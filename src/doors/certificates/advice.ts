@@ -1,7 +1,7 @@
 // What the authority has said about when to renew each certificate, and when to ask it again (RFC 9773, 4.2 and 4.3).
 //
 // This is only kept in memory: a new issuer asks at once, and picks the same moment in the window.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { Logger } from "../../base/log.ts";
 import type { Certificates, Held } from "./rows.ts";
 
@@ -35,7 +35,7 @@ interface Known {
 }
 
 /** From 0 to 1, and evenly spread over certificates. */
-const shareOf = (serial: string): number => createHash("sha256").update(serial).digest().readUInt32BE() / 2 ** 32;
+const shareOf = (serial: string): number => hash("sha256", serial, "buffer").readUInt32BE() / 2 ** 32;
 
 export class Advice {
   readonly #options: AdviceOptions;

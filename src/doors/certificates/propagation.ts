@@ -6,7 +6,7 @@
 //
 // The authority also asks from other continents, where a provider's anycast servers may get the record later. This host can't see those.
 // So it waits a little longer, and for the whole time if the authority has missed the name's last record.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { Resolver } from "node:dns/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import type { DnsZone } from "./dns-zones.ts";
@@ -54,7 +54,7 @@ export async function untilPropagated(
 ): Promise<void> {
   if (wasMissed) return await delay(waitMs, undefined, { signal });
   const record = `_acme-challenge.${name.replace(/^\*\./, "")}`;
-  const value = createHash("sha256").update(keyAuthorization).digest("base64url");
+  const value = hash("sha256", keyAuthorization, "base64url");
   const endMs = performance.now() + waitMs;
   const servers = await nameServersOf(zone, resolvers);
   while (!(await allHave(servers, record, value))) {

@@ -1,6 +1,6 @@
 // Finds out whether an authority's challenge for a name would reach a door. Authorities allow few failures, and don't say what is wrong. So
 // the issuer first asks each address of the name for a made-up challenge: by HTTP, or in a TLS handshake.
-import { createHash, randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
 import type { RecordWithTtl } from "node:dns";
 import { Resolver } from "node:dns/promises";
 import { request as httpRequest } from "node:http";
@@ -159,7 +159,7 @@ function askByTls(servername: string, host: string, keyAuthorization: string): P
       resolve(reply);
     }
     socket.on("secureConnect", () => {
-      const digest = createHash("sha256").update(keyAuthorization).digest();
+      const digest = hash("sha256", keyAuthorization, "buffer");
       const isDoor = socket.alpnProtocol === "acme-tls/1" && socket.getPeerX509Certificate()?.raw.includes(digest);
       end(isDoor ? { kind: "door" } : { kind: "other", server: "" });
     });

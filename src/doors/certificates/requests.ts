@@ -1,5 +1,5 @@
 // What users ask about certificates. Each request returns the changes of the rows that it makes.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { forbidden, invalidArgument, notFound } from "../../base/errors.ts";
 import type { DoorRowChange } from "../../cluster/protocol.ts";
 import { checkDomainName, hasEnding, isPrivateName } from "../../net/domain.ts";
@@ -11,7 +11,7 @@ const ID_DIGITS = 12;
 
 /** A user's own certificate replaces those that have no other names. */
 export function storeOwn(rows: Certificates, pair: Pair, nowIso: string): { stored: Held; changes: DoorRowChange[] } {
-  const id = `own-${createHash("sha256").update(pair.certificate).digest("hex").slice(0, ID_DIGITS)}`;
+  const id = `own-${hash("sha256", pair.certificate).slice(0, ID_DIGITS)}`;
   const stored = describe(id, "own", pair.certificate, nowIso);
   const replaced = rows.held.filter(
     (one) => one.source === "own" && one.id !== id && one.names.every((name) => stored.names.includes(name)),

@@ -4,7 +4,7 @@
 //
 // The row stays, because a manager's own rows have copies of the cluster's keys (cluster/sharing.ts), also after it was demoted. Each host
 // replaces its copies when it sees the row. It also reports which of the certificates it still uses, and those aren't revoked yet.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { z } from "zod";
 import type { DoorRows } from "../../cluster/door-rows.ts";
 import type { DoorRowChange } from "../../cluster/protocol.ts";
@@ -79,7 +79,7 @@ export const shortSerial = (serial: string): string => serial.slice(-10);
 /** Changes when the list gets or loses a certificate. */
 export function listId({ certificates }: Stolen): string {
   const serials = certificates.map(({ serial }) => serial).sort();
-  return createHash("sha256").update(serials.join()).digest("base64url");
+  return hash("sha256", serials.join(), "base64url");
 }
 
 /**

@@ -6,7 +6,7 @@
 //   the old one lingers    ─> it answers those that it has, and tells their clients to open new ones
 //
 // Caddy only lingers if one of the old server's addresses is missing in the new configuration. So each has a marker address of its own.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { isNarrower } from "../../projects/access.ts";
 import { passwordsOf } from "../../records/domains.ts";
@@ -19,7 +19,7 @@ export const LINGER = "1s";
 
 /** A loopback address in the door's namespace, which follows from the rest of the configuration. */
 export const markerOf = (config: Json): string => {
-  const [a, b, c] = createHash("sha256").update(JSON.stringify(config)).digest();
+  const [a, b, c] = hash("sha256", JSON.stringify(config), "buffer");
   return `127.${(a! % 254) + 1}.${b}.${c}:80`;
 };
 

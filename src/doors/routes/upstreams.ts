@@ -12,7 +12,7 @@
 // answer, all buckets have the VIP, where the engine wakes a service that sleeps.
 //
 // An old Caddy sends all h2c calls for one address over one connection. With it, each call goes to a random bucket.
-import { createHash } from "node:crypto";
+import { createHash, hash } from "node:crypto";
 import { isAtLeast } from "../../base/versions.ts";
 import type { CnmController } from "../../controller/controller.ts";
 import type { Dialled, ServiceMemberView } from "../../controller/types.ts";
@@ -38,7 +38,7 @@ export const OLD_CADDY_FILE = "old-caddy";
 export const upFile = (dial: string): string => `up-${dial}`;
 export const heldFile = (dial: string): string => `held-${dial}`;
 
-const digest = (text: string): Buffer => createHash("sha256").update(text).digest();
+const digest = (text: string): Buffer => hash("sha256", text, "buffer");
 
 /** A service's name may be too long for a file. */
 export function bucketFiles(service: string): string[] {

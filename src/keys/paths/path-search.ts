@@ -5,7 +5,7 @@
 //   on TCP    UDP doesn't answer, but a stream does. That comes before relays. tcp-path.ts decides
 //
 // If one of the two can reach the other, the search ends when the peer answers directly.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { compareText } from "../../base/text.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { isStreamAddress, streamAddress } from "../../net/stream-address.ts";
@@ -192,7 +192,7 @@ export class PathSearch {
     const scoreOf = (relay: string): string => {
       const known = this.#scores.get(relay);
       if (known !== undefined) return known;
-      const score = createHash("sha256").update(`${pair},${relay}`).digest("hex");
+      const score = hash("sha256", `${pair},${relay}`);
       this.#scores.set(relay, score);
       return score;
     };

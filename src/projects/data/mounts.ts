@@ -1,6 +1,6 @@
 // Decides which mounts of a container are data. It only looks at paths, and never at what a program writes.
 // docs/data-owners.md lists the exceptions for users.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 
 export interface Mount {
   /** "volume", "bind" or "tmpfs". */
@@ -74,7 +74,7 @@ const SOURCE_DIGITS = 12;
 function sourceOf({ Type, Name, Source }: Mount, folder: string): string {
   const isInFolder = folder !== "" && `${Source}/`.startsWith(`${folder}/`);
   const name = Type === "volume" ? (Name ?? Source) : isInFolder ? `.${Source.slice(folder.length)}` : Source;
-  return createHash("sha256").update(`${Type} ${name}`).digest("hex").slice(0, SOURCE_DIGITS);
+  return hash("sha256", `${Type} ${name}`).slice(0, SOURCE_DIGITS);
 }
 
 /** Finds the data of each of a project's containers. `namespaceOwner`: the container whose network namespace one uses. */

@@ -1,6 +1,6 @@
 // What converting has written into each file, so that --undo takes away exactly that. The daemon keeps it with the conversion, because a
 // file of its own would dirty a checkout, and a comment would break JSON.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { z } from "zod";
 import { orNull } from "../../../base/errors.ts";
 import type { Amendment } from "../../compose/drafts.ts";
@@ -31,7 +31,7 @@ const fileEdits = z.object({
 
 export type FileEdits = z.infer<typeof fileEdits>;
 
-export const hashOf = (text: string): string => createHash("sha256").update(text).digest("hex");
+export const hashOf = (text: string): string => hash("sha256", text);
 
 /** Without them, --undo still finds Weft's drivers in the files. */
 const parseEdits = (json: string | undefined): FileEdits[] => orNull(() => z.array(fileEdits).parse(JSON.parse(json ?? ""))) ?? [];

@@ -1,6 +1,6 @@
 // The MAC of a sandbox whose addresses come from the LAN. DHCP servers know a client by its MAC, and IPv6 addresses from advertisements
 // contain it. So it follows from names, and is the same when a container restarts or a sandbox is created again.
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { pause, systemClock, systemTimers } from "../../../base/clock.ts";
 import { randomMac } from "../../../net/mac.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
@@ -26,6 +26,6 @@ export async function lastingMac(
     const seed = `${parent?.mac ?? network.id} ${network.name} ${sandboxName}`;
     let attempt = 0;
     // A sandbox that was renamed keeps the MAC of its former name.
-    return randomMac((count) => createHash("sha256").update(`${seed} ${attempt++}`).digest().subarray(0, count), macsOnLans(context));
+    return randomMac((count) => hash("sha256", `${seed} ${attempt++}`, "buffer").subarray(0, count), macsOnLans(context));
   }
 }
