@@ -115,6 +115,6 @@ function isSame(a: Listening, b: Listening): boolean {
     a.promiscuous === b.promiscuous &&
     [...a.tails].join() === [...b.tails].join() &&
     a.macs.size === b.macs.size &&
-    [...a.macs].every((mac) => b.macs.has(mac))
+    a.macs.isSubsetOf(b.macs)
   );
 }

@@ -60,8 +60,8 @@ export function listenPacketPort(fd: number, now: Listening, wanted: Listening):
   native().listenPacket(fd, {
     macs: [...wanted.macs],
     tails: [...wanted.tails],
-    add: [...wanted.macs].filter((mac) => !now.macs.has(mac)),
-    remove: [...now.macs].filter((mac) => !wanted.macs.has(mac)),
+    add: [...wanted.macs.difference(now.macs)],
+    remove: [...now.macs.difference(wanted.macs)],
     ...(wanted.siblingsOf === undefined ? {} : { siblingsOf: wanted.siblingsOf }),
     everything: wanted.everything,
     promiscuous: wanted.promiscuous,

@@ -52,7 +52,7 @@ export const isForWorkers = ({ key, before, value }: Changed): boolean =>
   key === CLUSTER_KEY && before && value ? !differsOnlyIn(["nextNumber"], before as Fields, value as Fields) : isForAll(key);
 
 export const isSamePart = (one: Part, other: Part): boolean =>
-  one === null || other === null ? one === other : one.size === other.size && [...one].every((id) => other.has(id));
+  one === null || other === null ? one === other : one.size === other.size && one.isSubsetOf(other);
 
 const isIn = (part: Part, key: string, endpoint: Json): boolean =>
   endpoint !== null && (part === null || part.has(networkIn(key)) || serviceOf(endpoint) !== undefined);

@@ -2,7 +2,7 @@
 //
 // Sources don't count, as RFC 4541 allows: a station that wants a group from one source gets it from all.
 import { type Address, addressBytes, type Family, formatAddress, parseAddress } from "../../net/address.ts";
-import { macBytes } from "../../net/mac.ts";
+import { macBytes, macFromNumber } from "../../net/mac.ts";
 import { completeFrame, DONT_FRAGMENT, hasValidChecksum, ICMP, IGMP, packetOf } from "../../net/packets.ts";
 
 /** The source of Weft's queries. It has no address in the subnet, and a router's querier wins the election against both of these. */
@@ -108,8 +108,5 @@ function frameOf(groupText: string, message: Buffer): Buffer {
 /** RFC 1112 section 6.4, and RFC 2464 section 7. */
 export function groupMac({ family, value }: Address): string {
   const mac = family === 4 ? 0x01005e000000n | (value & 0x7fffffn) : 0x333300000000n | (value & 0xffffffffn);
-  return mac
-    .toString(16)
-    .padStart(12, "0")
-    .replace(/..(?=.)/g, "$&:");
+  return macFromNumber(Number(mac));
 }

@@ -78,7 +78,7 @@ export class PairKeys {
     const { keys, keyPartners: partners, state } = context;
     if (keys === undefined) return [];
     const needed = new Set(keyPartners(context, cluster).map(({ id }) => id));
-    const hasChanged = needed.size !== partners.size || [...needed].some((id) => !partners.has(id));
+    const hasChanged = needed.size !== partners.size || !needed.isSubsetOf(partners);
     partners.clear();
     for (const id of needed) partners.add(id);
     if (needed.size + state.clusterPeers.size === 0) return [];
