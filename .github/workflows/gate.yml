@@ -23,6 +23,19 @@ jobs:
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
+      - name: Keep Caddy until its recipe changes
+        uses: actions/cache@v4
+        with:
+          path: ${{ runner.temp }}/cache/weft-release/caddy-*
+          key: caddy-${{ hashFiles('scripts/release/caddy.ts', 'packaging/caddy/**', 'packaging/acme/**') }}
+      - name: Keep the compiled crates until their versions or the compiler change
+        uses: actions/cache@v4
+        with:
+          path: |
+            native/target
+            build/tcp
+            build/sender
+          key: crates-${{ hashFiles('.ci/Dockerfile', 'native/Cargo.*', 'native/tcp/Cargo.*', 'native/tcp/smoltcp.patch', 'bench/sender/Cargo.*') }}
       - uses: ./.github/actions/in-debian
         with:
           run: .ci/run
@@ -30,5 +43,7 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: gate-report
-          path: build/*-report.json
+          path: |
+            build/*-report.json
+            build/durations.json
           retention-days: 30

@@ -23,5 +23,7 @@ runs:
         # Some tests are an ordinary user in a user namespace. Ubuntu restricts that, even in a privileged container.
         sudo sysctl --quiet --ignore kernel.apparmor_restrict_unprivileged_userns=0
         docker image inspect weft-ci >/dev/null 2>&1 || docker build --quiet --tag weft-ci .ci
+        # The caches are outside of Docker's volume, so that a workflow can keep them.
+        mkdir -p "$RUNNER_TEMP/cache"
         docker run --rm --init --privileged --cgroupns host --env CI=true --volume "$PWD:/weft" --workdir /weft \
-          --volume weft-home:/root weft-ci bash -ec "$COMMAND"
+          --volume weft-home:/root --volume "$RUNNER_TEMP/cache:/root/.cache" weft-ci bash -ec "$COMMAND"
