@@ -1,4 +1,4 @@
-// The same on an IPv6 underlay.
+// The same as test/e2e/encrypted-watch.test.ts, on an IPv6 underlay.
 import { closedScenario } from "../support/encryption/closed-scenario.ts";
 
 closedScenario("ipv6", { isBrief: true });

@@ -1,5 +1,5 @@
 // The ways round `--egress` that root in a container or machine may try, with packets that no socket would send. tcpdump at the host's uplink says what
-// has left. test/nightly/docker-egress.test.ts is about the way by Docker's own bridge.
+// has left. test/e2e/docker-egress.test.ts is about the way by Docker's own bridge.
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { type Daemon, eventually } from "../support/daemon.ts";
 import { type NameWorld, nameWorld, OPEN_PORT } from "../support/dns/name-world.ts";

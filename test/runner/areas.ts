@@ -11,7 +11,7 @@ export const AREAS: Readonly<Record<string, RegExp>> = {
   domains: /domains|^door-/,
   encryption: /^(encrypted|esp)-|^keys$/,
   faults: /^fault/,
-  host: /^(callers|crowd|disk-trouble|host-|networkd|nftables-|priority|program-streams|rules-|scale|state-moved|vpn-routes)|\bcrash\b/,
+  host: /^(crowd|host-|networkd|nftables-|priority|program-streams|scale|state-moved|vpn-routes)|\bcrash\b/,
   kubernetes: /^kubernetes-|^upstream-policies$/,
   lan: /^lan-/,
   machines: /^(machine|gvproxy|laptop)/,
