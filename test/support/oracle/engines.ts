@@ -9,7 +9,7 @@ import { ROOT, run } from "../../../scripts/steps.mjs";
 import { programEnvironment, programPath } from "./packages.ts";
 
 export const MOBY = "v2.0.0-beta.24";
-const RUNC = "v1.3.3";
+const RUNC = "v1.6.1";
 const FOLDER = join(ROOT, `build/oracle-moby-${MOBY}`);
 const BUILT = ["dockerd", "docker-proxy", "runc"];
 

@@ -1,20 +1,23 @@
-// Docker 29 with Compose 5, which most users install from Docker's own repository, and which Debian doesn't have. Go builds the engine
-// and Compose from their modules, the client is conda-forge's, and runc is that of Debian's testing, because Debian 13's is too old.
-// conda-forge's Compose calls its version "dev", and Weft writes other allowlists for it than for a version that users have.
-import { copyFileSync, mkdirSync, realpathSync, rmSync } from "node:fs";
+// Docker 29 with Compose 5, which most users install from Docker's own repository, and which Debian doesn't have. Go builds the
+// engine, the client and Compose from their modules, which are newer than conda-forge's packages. runc is that of Debian's testing,
+// because Debian 13's is too old.
+import { copyFileSync, mkdirSync, realpathSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
-import { onPath } from "../../../scripts/on-path.mjs";
 import { download } from "../../../scripts/release/caddy.ts";
 import { run, StepError } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
 import { hasGo, MOBY } from "../oracle/engines.ts";
 import { unpackPackages } from "../packages/partners.ts";
 
-const DOCKER_VERSION = "29.5.2";
-const COMPOSE_VERSION = "5.5.1";
+/** The release that MOBY belongs to, from releases/versions.yaml of that module. */
+const DOCKER_VERSION = "29.8.0";
+const CLIENT_VERSION = "29.10.2";
+const CLIENT_MODULE = "github.com/docker/cli";
+const CLIENT_SUM = "h1:7dq1q3Hf/P7cnj/mmNZrFWJr6QGeHzC98+pfZkyhpPY=";
+const COMPOSE_VERSION = "5.8.1";
 const COMPOSE_MODULE = "github.com/docker/compose/v5";
-const COMPOSE_SUM = "h1:saWlMxB0tfQ+FVUlWGIUjLvR0jF5cfTU18KI5zKLD/M=";
+const COMPOSE_SUM = "h1:b6Y695MqWVstDjC3QWbKq2N8Gd3Au8rt5+qMao00xD8=";
 /** Where the programs wait on a machine. Below it, each has the path of the Debian program that it replaces. */
 const WAITING = "/opt/current-docker";
 
@@ -45,30 +48,31 @@ async function buildCompose(folder: string): Promise<void> {
   await run(argv, { cwd: source, env: { CGO_ENABLED: "0" } });
 }
 
-async function downloadClient(folder: string): Promise<void> {
-  if (!onPath("micromamba")) throw new StepError("Docker's client comes from conda-forge: install micromamba, and put it into PATH");
-  const channel = ["--override-channels", "--channel", "conda-forge"];
-  const places = ["--root-prefix", folder, "--prefix", join(folder, "env")];
-  // With the user's home, micromamba would list the environment there.
-  await run(["micromamba", "create", "--yes", "--no-deps", ...channel, ...places, `docker-cli=${DOCKER_VERSION}`], {
-    env: { HOME: folder },
-  });
+/** This module has its go.mod and go.sum under other names, and its folder of vendored modules is empty. */
+async function buildClient(folder: string): Promise<void> {
+  const source = join(folder, "client");
+  await run(["cp", "-R", "--no-preserve=mode", await download(`${CLIENT_MODULE}@v${CLIENT_VERSION}+incompatible`, CLIENT_SUM), source]);
+  for (const kind of ["mod", "sum"]) renameSync(join(source, `vendor.${kind}`), join(source, `go.${kind}`));
+  const linking = `-s -w -X ${CLIENT_MODULE}/cli/version.Version=${CLIENT_VERSION}`;
+  const argv = ["go", "build", "-mod=readonly", "-buildvcs=false", "-ldflags", linking, "-o", join(folder, "docker"), "./cmd/docker"];
+  await run(argv, { cwd: source, env: { CGO_ENABLED: "0" } });
+}
+
+/** One after the other, so that each finds the shared packages in Go's cache. */
+async function buildPrograms(folder: string): Promise<void> {
+  for (const build of [buildCompose, buildClient, buildEngine]) await build(folder);
 }
 
 async function make(layer: string): Promise<void> {
   if (!hasGo()) throw new StepError("go is missing: it builds Docker 29, which Debian doesn't have. Install it from https://go.dev");
   const work = join(layer, "work");
   mkdirSync(work);
-  await Promise.all([
-    buildEngine(work).then(() => buildCompose(work)),
-    downloadClient(join(work, "conda")),
-    unpackPackages(join(work, "testing"), { suites: ["testing"], packages: ["runc"] }),
-  ]);
+  await Promise.all([buildPrograms(work), unpackPackages(join(work, "testing"), { suites: ["testing"], packages: ["runc"] })]);
   const sources = {
     "/usr/sbin/dockerd": "dockerd",
     "/usr/sbin/docker-proxy": "docker-proxy",
     "/usr/sbin/runc": "testing/root/usr/sbin/runc",
-    "/usr/bin/docker": "conda/env/bin/docker",
+    "/usr/bin/docker": "docker",
     "/usr/libexec/docker/cli-plugins/docker-compose": "docker-compose",
   };
   for (const [path, source] of Object.entries(sources)) {
@@ -81,5 +85,5 @@ async function make(layer: string): Promise<void> {
 
 /** Returns a folder to lay over Debian 13's root folder. */
 export function currentDockerLayer(): Promise<string> {
-  return makeOnce(join(ROOT, "build/stock", `docker-${DOCKER_VERSION}-compose-v${COMPOSE_VERSION}`), make);
+  return makeOnce(join(ROOT, "build/stock", `docker-${DOCKER_VERSION}-cli-${CLIENT_VERSION}-compose-v${COMPOSE_VERSION}`), make);
 }
