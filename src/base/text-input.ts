@@ -1,45 +1,23 @@
-// Text files of users: settings, keys, security associations, plugin descriptions, variables. Editors save them with or without a byte
-// order mark, in UTF-8 or UTF-16, and with different line endings. All of these can be read. Errors name the line but never quote it,
-// because it may contain a secret.
+// Text files of users: settings, keys, security associations, plugin descriptions, variables. They are UTF-8, with or without a byte order
+// mark, and with any line endings. Errors never quote a line, because it may contain a secret.
 import { type ParseError, type ParseErrorCode, parse, visit } from "jsonc-parser";
 
-const UTF8_MARK = "\ufeff";
 const LINE_END = /\r\n?|\n/;
 
 /** The message names the cause and the remedy. It follows the file's name and a colon. */
 export class TextInputError extends Error {}
 
-const decode = (bytes: Uint8Array, encoding: string): string => new TextDecoder(encoding, { fatal: true }).decode(bytes);
-
-function isText(bytes: Uint8Array, encoding: string): boolean {
-  try {
-    decode(bytes, encoding);
-    return true;
-  } catch {
-    return false;
-  }
-}
+/** Follows the file's name and a colon. */
+export const NOT_UTF8 =
+  "it is not UTF-8: save it as UTF-8 (in Windows PowerShell 5, write it with `| Set-Content -Encoding utf8 FILE` instead of `> FILE`)";
 
 /** Returns the text without a byte order mark. Throws TextInputError. */
 export function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  const encoding = first === 0xff && second === 0xfe ? "utf-16le" : first === 0xfe && second === 0xff ? "utf-16be" : "utf-8";
-  // In plain text encoded as UTF-16, every second byte is zero.
-  if (encoding === "utf-8" && bytes.length > 1 && (first === 0 || second === 0)) {
-    throw new TextInputError("it looks like UTF-16 without a byte order mark: save the file as UTF-8");
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    throw new TextInputError(NOT_UTF8);
   }
-  if (!isText(bytes, encoding)) {
-    const name = encoding === "utf-8" ? "UTF-8" : "UTF-16";
-    throw new TextInputError(`${encoding === "utf-8" ? `line ${badLine(bytes)}` : "it"} is not ${name}: save the file as UTF-8`);
-  }
-  const text = decode(bytes, encoding);
-  return text.startsWith(UTF8_MARK) ? text.slice(1) : text;
-}
-
-/** The number of the first line that isn't UTF-8, counted from 1. */
-function badLine(bytes: Uint8Array): number {
-  const lines = Buffer.from(bytes).toString("latin1").split("\n");
-  return lines.findIndex((line) => !isText(Buffer.from(line, "latin1"), "utf-8")) + 1;
 }
 
 /** Splits a text into lines without their ends. An end after the last line doesn't start another line. */

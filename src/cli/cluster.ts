@@ -7,7 +7,6 @@ import type { ClusterStatusResponse__Output } from "../api/generated/weft/v1/Clu
 import type { JoinClusterRequest } from "../api/generated/weft/v1/JoinClusterRequest.ts";
 import type { JoinClusterResponse__Output } from "../api/generated/weft/v1/JoinClusterResponse.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
-import { decodeText } from "../base/text-input.ts";
 import { type AddressFlags, advertisingOf, reachText, withAddress } from "./cluster-address.ts";
 import { registerAuthority } from "./cluster-authority.ts";
 import { clusterDocument, clusterStateText } from "./cluster-state.ts";
@@ -17,7 +16,7 @@ import { addCommand, addGroup } from "./command.ts";
 import { leavingWarnings } from "./data-owners.ts";
 import { UsageError } from "./errors.ts";
 import { registerKeys } from "./keys.ts";
-import { readSecretFile } from "./secret-file.ts";
+import { readSecretText } from "./secret-file.ts";
 import type { CliRun, CliSession } from "./session.ts";
 import { facts } from "./text.ts";
 import { durationMs } from "./values.ts";
@@ -98,18 +97,9 @@ interface JoinFlags extends AddressFlags {
   readonly wait?: string;
 }
 
-async function tokenIn(session: CliSession, file: string): Promise<string> {
-  const bytes = await readSecretFile(session, "--token-file", file, "token");
-  try {
-    return decodeText(bytes).trim();
-  } catch (error) {
-    throw new UsageError(`--token-file: ${file}: ${(error as Error).message}`);
-  }
-}
-
 async function tokenOf(session: CliSession, { token, tokenFile }: JoinFlags): Promise<string> {
   if (token !== undefined && tokenFile !== undefined) throw new UsageError("use --token or --token-file, not both");
-  if (tokenFile !== undefined) return await tokenIn(session, tokenFile);
+  if (tokenFile !== undefined) return (await readSecretText(session, "--token-file", tokenFile, "token")).trim();
   if (token) return token;
   throw new UsageError("the join token is missing: `weft cluster token worker` on a manager prints the whole command");
 }

@@ -2,11 +2,10 @@
 import type { Command } from "commander";
 import { parseDurationMs } from "../base/durations.ts";
 import { someOf } from "../base/text.ts";
-import { decodeText } from "../base/text-input.ts";
 import { domainText } from "../net/domain.ts";
 import { addCommand, addGroup } from "./command.ts";
 import { UsageError } from "./errors.ts";
-import { readSecretFile } from "./secret-file.ts";
+import { readSecretText } from "./secret-file.ts";
 import type { CliRun } from "./session.ts";
 
 const nameText = (name: string): string => domainText({ name, path: "" });
@@ -31,7 +30,7 @@ function registerSet(parent: Command, host: CliRun): void {
       if (file !== undefined && /^\w+=/.test(file))
         throw new UsageError("--credentials takes a file with lines of NAME=VALUE: write them to one, or use - for standard input");
       const waitMs = wait === undefined ? 0 : Math.max(parseDurationMs(wait), 1);
-      const credentials = file === undefined ? "" : decodeText(await readSecretFile(session, "--credentials", file, "credentials"));
+      const credentials = file === undefined ? "" : await readSecretText(session, "--credentials", file, "credentials");
       const { zone, warnings } = await session.client.call("domain", "SetDnsZone", { zone: given!, provider, credentials, hook, waitMs });
       session.reportWarnings(warnings);
       session.print(`${nameText(zone)}\n`);

@@ -5,7 +5,7 @@ import type { Domain } from "../api/generated/weft/v1/Domain.ts";
 import type { Service__Output } from "../api/generated/weft/v1/Service.ts";
 import { WeftError } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
-import { decodeText, textLines } from "../base/text-input.ts";
+import { textLines } from "../base/text-input.ts";
 import {
   domainText,
   FIRST_PRIVATE_ENDINGS,
@@ -16,7 +16,7 @@ import {
   upgradedPlaces,
 } from "../net/domain.ts";
 import { UsageError } from "./errors.ts";
-import { readSecretFile } from "./secret-file.ts";
+import { readSecretText } from "./secret-file.ts";
 import type { CliSession } from "./session.ts";
 
 export const DOMAIN_FORM =
@@ -49,8 +49,9 @@ export function addedDomains(session: CliSession, texts: readonly string[] = [])
 
 /** `path`: "-" for standard input. */
 export async function readPassword(session: CliSession, flag: string, user: string, path: string): Promise<string> {
-  const [password = "", ...more] = textLines(decodeText(await readSecretFile(session, flag, path, "password"))).filter(Boolean);
+  const [password = "", ...more] = textLines(await readSecretText(session, flag, path, "password")).filter(Boolean);
   if (password.trim() === "" || more.length > 0) throw new UsageError(`${flag}: ${path} must have one line, with the password of ${user}`);
+  if (password.includes("\0")) throw new UsageError(`${flag}: ${path} has a NUL character, which nobody can type: save it as UTF-8`);
   if (password !== password.trim())
     session.reportWarnings([`the password of ${user} starts or ends with a space, which users have to type too: check ${path}`]);
   return password;

@@ -16,7 +16,7 @@ import { addCommand, addGroup } from "./command.ts";
 import { registerDns } from "./domain-dns.ts";
 import { registerPassword } from "./domain-password.ts";
 import { UsageError } from "./errors.ts";
-import { readSecretFile } from "./secret-file.ts";
+import { readSecretFile, sourceOf } from "./secret-file.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
 export function register(program: Command, host: CliRun): void {
@@ -91,22 +91,21 @@ function printCertificates(session: CliSession, certificates: readonly DomainCer
   });
 }
 
-/** Files that aren't text get the daemon's error about PEM. */
-function textOf(bytes: Buffer): string {
+function pemIn(flag: string, path: string, bytes: Buffer): string {
   try {
     return decodeText(bytes);
-  } catch {
-    return bytes.toString();
+  } catch (error) {
+    throw new UsageError(`${flag}: ${sourceOf(path)}: ${(error as Error).message}. If it is DER or PKCS #12, use the file in PEM instead`);
   }
 }
 
 async function readPair(session: CliSession, cert: string, key: string | undefined): Promise<{ certificate: string; key: string }> {
-  if (key === undefined) return { certificate: textOf(await readSecretFile(session, "--cert", cert, "key")), key: "" };
+  if (key === undefined) return { certificate: pemIn("--cert", cert, await readSecretFile(session, "--cert", cert, "key")), key: "" };
   const certificate = await consumeUpTo(createReadStream(callersPath(cert)), MIB).catch((error: Error) => {
     throw new UsageError(`--cert: cannot read ${cert}: ${render(whyUnreadable(error))}`);
   });
   if (certificate === null) throw new UsageError(`--cert: ${cert} has more than 1 MiB, which is too large for a certificate and its chain`);
-  return { certificate: textOf(certificate), key: textOf(await readSecretFile(session, "--key", key, "key")) };
+  return { certificate: pemIn("--cert", cert, certificate), key: pemIn("--key", key, await readSecretFile(session, "--key", key, "key")) };
 }
 
 function registerCertificate(parent: Command, host: CliRun): void {

@@ -7,7 +7,6 @@ import type { Command } from "commander";
 import { notFound, WeftError } from "../base/errors.ts";
 import { readUpTo } from "../base/limited-input.ts";
 import { IS_ROOTLESS } from "../base/platform.ts";
-import { decodeText } from "../base/text-input.ts";
 import { DEFAULT_SOCKET } from "../config/socket.ts";
 import { type Grant, grantCommand, grantLine, isPlainName, isUserName, looksLikeKey, publicKey, userNameFor } from "../forward/grant.ts";
 import { noteEnd } from "../forward/host/endings.ts";
@@ -25,6 +24,7 @@ import { addCommand, collectList } from "./command.ts";
 import { UsageError } from "./errors.ts";
 import { requireWholeWeft, runElsewhere } from "./remote.ts";
 import type { CliRun, CliSession } from "./session.ts";
+import { textIn } from "./text-file.ts";
 import { userOf } from "./user.ts";
 
 interface Flags {
@@ -50,7 +50,7 @@ async function readKey({ host }: CliSession, given: string): Promise<string> {
   const source = given === "-" ? "standard input" : given;
   if (bytes === null)
     throw new UsageError(`${source} has more than ${KEY_BYTES_MAX} bytes, which is too large for a key: --key takes a .pub file`);
-  return publicKey(decodeText(bytes), source);
+  return publicKey(textIn(source, bytes), source);
 }
 
 /** Returns the authorized_keys of the account that has called this command, perhaps through sudo. */

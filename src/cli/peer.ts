@@ -1,12 +1,15 @@
 // weft peer: static peers of overlay networks, and the secrets for encrypted ones. A secret is sent over the daemon's Unix socket and then
 // overwritten in memory. No part of it is printed.
+
+import { isUtf8 } from "node:buffer";
 import type { Command } from "commander";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import type { StaticPeer__Output } from "../api/generated/weft/v1/StaticPeer.ts";
+import { NOT_UTF8 } from "../base/text-input.ts";
 import { bracketed } from "../net/text.ts";
 import { addCommand, addGroup, integer } from "./command.ts";
 import { UsageError } from "./errors.ts";
-import { readSecretFile } from "./secret-file.ts";
+import { readSecretFile, sourceOf } from "./secret-file.ts";
 import type { CliRun, CliSession } from "./session.ts";
 
 const row = (peer: StaticPeer__Output) => ({
@@ -52,11 +55,17 @@ function networkName(text: string): string {
   return text;
 }
 
+/** Returns bytes, which can be erased afterwards. The daemon decodes them, but doesn't know the file's name for its error. */
+async function readKeys(session: CliSession, flag: string, path: string | undefined): Promise<Buffer> {
+  if (path === undefined) return Buffer.alloc(0);
+  const bytes = await readSecretFile(session, flag, path, "keys");
+  if (!isUtf8(bytes)) throw new UsageError(`${flag}: ${sourceOf(path)}: ${NOT_UTF8}`);
+  return bytes;
+}
+
 async function add(session: CliSession, address: string, flags: AddFlags): Promise<void> {
   if (flags.keyFile !== undefined && flags.saFile !== undefined) throw new UsageError("use --key-file or --sa-file, not both");
-  const read = async (flag: string, path: string | undefined): Promise<Buffer> =>
-    path === undefined ? Buffer.alloc(0) : await readSecretFile(session, flag, path, "keys");
-  const [keyFile, saFile] = [await read("--key-file", flags.keyFile), await read("--sa-file", flags.saFile)];
+  const [keyFile, saFile] = [await readKeys(session, "--key-file", flags.keyFile), await readKeys(session, "--sa-file", flags.saFile)];
   try {
     const { peer } = await session.client.call("staticPeer", "Add", {
       address,

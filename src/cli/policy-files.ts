@@ -8,12 +8,12 @@ import { policyMessage } from "../api/policy-messages.ts";
 import { whyUnreadable } from "../base/file-errors.ts";
 import { MIB, readUpTo } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
-import { decodeText } from "../base/text-input.ts";
 import { yamlDocuments } from "../base/yaml.ts";
 import { objectsIn, otherObject, readManifest } from "../policy/manifest.ts";
 import { callersPath } from "./callers-files.ts";
 import { UsageError } from "./errors.ts";
 import type { CliHost } from "./session.ts";
+import { textIn } from "./text-file.ts";
 
 // The parser needs almost a hundred times a text's size in memory, so both limits are checked before it runs.
 const BYTES_MAX = 4 * MIB;
@@ -35,7 +35,7 @@ export interface PolicyFiles {
 export function policiesIn(files: readonly (readonly [name: string, bytes: Uint8Array])[], network: string | undefined): PolicyFiles {
   const byNetwork = new Map<string, Policy[]>();
   const notes: string[] = [];
-  const texts = files.map(([name, bytes]) => [name, textOf(name, bytes)] as const);
+  const texts = files.map(([name, bytes]) => [name, withLineFeeds(textIn(name, bytes))] as const);
   let documents = 0;
   for (const [index, [name, text]] of texts.entries()) {
     documents += countDocuments(text);
@@ -71,7 +71,7 @@ function attempt<T>(name: string, read: () => T): T {
 }
 
 /** The parser treats a lone CR as text, although YAML defines it as a line break. */
-export const textOf = (name: string, bytes: Uint8Array): string => attempt(name, () => decodeText(bytes)).replace(/\r\n?/g, "\n");
+export const withLineFeeds = (text: string): string => text.replace(/\r\n?/g, "\n");
 
 /** Such a line separates documents wherever it is, even within a string. */
 const countDocuments = (text: string): number => 1 + (text.match(/\n---(?=\s|$)/g)?.length ?? 0);

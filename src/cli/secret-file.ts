@@ -7,18 +7,27 @@ import { render } from "../base/phrase.ts";
 import { callersPath } from "./callers-files.ts";
 import { UsageError } from "./errors.ts";
 import type { CliSession } from "./session.ts";
+import { textIn } from "./text-file.ts";
 
 const BYTES_MAX = 64 * 1024;
 /** The permissions of users other than the file's owner. */
 const OTHERS = 0o077;
 
+/** Names the file in messages. */
+export const sourceOf = (path: string): string => (path === "-" ? "standard input" : path);
+
 /** Warns if other users can read the file too. `path`: "-" for standard input. `what`: "keys", for messages. Throws UsageError. */
 export async function readSecretFile(session: CliSession, flag: string, path: string, what: string): Promise<Buffer> {
   const bytes = path === "-" ? await session.host.readInput(BYTES_MAX) : await readPrivate(session, flag, path, what);
-  const source = path === "-" ? "standard input" : path;
+  const source = sourceOf(path);
   if (bytes === null) throw new UsageError(`${flag}: ${source} has more than ${BYTES_MAX} bytes, which is too large for the ${what}`);
   if (bytes.length === 0) throw new UsageError(`${flag}: ${source} is empty`);
   return bytes;
+}
+
+/** Like `readSecretFile`, and also throws if the file isn't UTF-8. */
+export async function readSecretText(session: CliSession, flag: string, path: string, what: string): Promise<string> {
+  return textIn(`${flag}: ${sourceOf(path)}`, await readSecretFile(session, flag, path, what));
 }
 
 async function readPrivate(session: CliSession, flag: string, path: string, what: string): Promise<Buffer | null> {

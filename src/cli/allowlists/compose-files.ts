@@ -1,5 +1,6 @@
 // Reads the allowlists in Compose files, and the settings that decide whether they are enforced. A later file overrides an earlier one.
 import { dirname } from "node:path";
+import { composeText } from "../../base/compose-text.ts";
 import { orNull, WeftError } from "../../base/errors.ts";
 import { SERVES_HOST } from "../../base/platform.ts";
 import { givesNetAdmin, hostAccessOf } from "../../net/capabilities.ts";
@@ -21,7 +22,6 @@ import {
 } from "../compose/without-compose.ts";
 import type { Environment } from "../docker-programs.ts";
 import { UsageError } from "../errors.ts";
-import { textOf } from "../policy-files.ts";
 import { hasList, type Lists } from "./bypasses.ts";
 import { type Changes, noChanges, type Settings, type Written } from "./check.ts";
 
@@ -150,7 +150,7 @@ async function interpolationFor(documents: readonly ComposeDocument[], folder: s
 /** Like `changesIn`, but also throws if the files have no list. */
 export async function listsIn(files: Files, env: Environment): Promise<Reading> {
   // The shell empties a file before the command runs whose output goes there.
-  const empty = files.find(([name, bytes]) => textOf(name, bytes).trim() === "");
+  const empty = files.find(([, bytes]) => composeText(bytes).trim() === "");
   if (empty !== undefined)
     throw new UsageError(
       `${empty[0]} is empty, so it restricts nothing: if the command that wrote it failed, run it again before you start the project`,

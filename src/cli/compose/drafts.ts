@@ -7,7 +7,7 @@ import { apartFromWeft, type Config } from "./config.ts";
 import { type Setting, type Written, withSettings } from "./editing/set.ts";
 import type { Splice } from "./editing/splices.ts";
 import { withEntry } from "./file-list.ts";
-import { exists, readText, writeText } from "./files.ts";
+import { exists, readAnyText, readText, writeText } from "./files.ts";
 import type { Target } from "./targets.ts";
 
 export interface Draft {
@@ -28,7 +28,7 @@ export interface Amendment extends Draft {
 export function amendment(folder: string, target: Target, settings: readonly Setting[], base?: string): Amendment {
   const { path, files, list } = target;
   const { text, splices, written } = withSettings(basename(path), base ?? readText(path) ?? "", settings);
-  const listed = list?.envFile ? { [list.envFile]: withEntry(readText(list.envFile)!, list, folder, path) } : {};
+  const listed = list?.envFile ? { [list.envFile]: withEntry(readAnyText(list.envFile)!, list, folder, path) } : {};
   return { files, texts: { [path]: text, ...listed }, target, splices, written };
 }
 

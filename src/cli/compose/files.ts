@@ -1,9 +1,11 @@
 // Reads and replaces a project's files, byte for byte. All paths are the user's, also if Weft runs as a container.
+import { isUtf8 } from "node:buffer";
 import { type BigIntStats, existsSync, fchmodSync, fchownSync, readFileSync, realpathSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { cannotWrite, forbidden, orNull } from "../../base/errors.ts";
 import { HOST_ROOT } from "../../base/platform.ts";
 import { replaceFileSync } from "../../base/replace-file.ts";
+import { NOT_UTF8 } from "../../base/text-input.ts";
 import { callersPath, HAS_CALLER } from "../callers-files.ts";
 
 /** In Compose's order. */
@@ -56,11 +58,20 @@ export function readBytes(path: string): Buffer | null {
   }
 }
 
-/** Returns the exact text, so that it can be restored. Null: the file doesn't exist. */
+/** Returns the exact text of a YAML file, so that it can be edited and restored. Null: the file doesn't exist. */
 export function readText(path: string): string | null {
   const bytes = readBytes(path);
-  if (bytes !== null && !Buffer.from(bytes.toString()).equals(bytes)) throw forbidden(`${path} is not UTF-8: save it as UTF-8`);
+  if (bytes !== null && !isUtf8(bytes)) throw forbidden(`${path}: ${NOT_UTF8}`);
   return bytes?.toString() ?? null;
+}
+
+/** The encoding that gives the same bytes back. Compose accepts any bytes in .env, and Latin-1 has a character for each. */
+const losslessEncoding = (bytes: Buffer | null): BufferEncoding => (bytes === null || isUtf8(bytes) ? "utf8" : "latin1");
+
+/** Like `readText`, for a file that may also be .env. `writeText` keeps its other bytes, if only ASCII is added. */
+export function readAnyText(path: string): string | null {
+  const bytes = readBytes(path);
+  return bytes?.toString(losslessEncoding(bytes)) ?? null;
 }
 
 /**
@@ -68,7 +79,8 @@ export function readText(path: string): string | null {
  * user's after sudo.
  */
 export function writeText(given: string, text: string | null, like: string): void {
-  if (text === readText(given)) return;
+  if (text === readAnyText(given)) return;
+  const encoding = losslessEncoding(readBytes(given));
   const path = realPath(given);
   const old = existsSync(path) ? statSync(path) : undefined;
   const draft = join(dirname(path), `.${basename(path)}.new`);
@@ -79,7 +91,7 @@ export function writeText(given: string, text: string | null, like: string): voi
   };
   try {
     if (text === null) rmSync(path, { force: true });
-    else replaceFileSync(path, text, { mode: old?.mode, flush: true, draft, prepare });
+    else replaceFileSync(path, Buffer.from(text, encoding), { mode: old?.mode, flush: true, draft, prepare });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "EACCES") throw forbidden(`you can't write ${given}: run this command with sudo`);
     throw cannotWrite(given, error);

@@ -9,7 +9,7 @@
 import { join } from "node:path";
 import type { Environment } from "../docker-programs.ts";
 import { type FileList, isOverrideName, WEFTS_OVERRIDE } from "./file-list.ts";
-import { defaultFiles, exists, isReadOnly, readText } from "./files.ts";
+import { defaultFiles, exists, isReadOnly, readAnyText } from "./files.ts";
 import { isTracked } from "./git.ts";
 import type { Invocation } from "./invocation.ts";
 import { findStartCommand } from "./start-commands.ts";
@@ -72,7 +72,7 @@ async function inFileList(invocation: Invocation, list: FileList, { env }: Targe
   const last = await targetAt(invocation.files.at(-1)!, invocation, env);
   if (isOverrideName(last.path) && !last.isTracked) return { choices: [last], startedBy: null };
   const startedBy = await findStartCommand(invocation, invocation.files, env);
-  const isFree = (path: string): boolean => !invocation.files.includes(path) && (!exists(path) || readText(path) === PLACEHOLDER);
+  const isFree = (path: string): boolean => !invocation.files.includes(path) && (!exists(path) || readAnyText(path) === PLACEHOLDER);
   const usual = defaultFiles(invocation.folder)?.[1] ?? join(invocation.folder, "compose.override.yaml");
   const path = [usual, join(invocation.folder, WEFTS_OVERRIDE)].find(isFree);
   if (startedBy !== null || path === undefined) return { choices: [last], startedBy };

@@ -2,10 +2,10 @@
 // there is none, as in Weft's container, or where it can't load the files, as with a lone override.
 import { join } from "node:path";
 import { parse } from "dotenv";
-import { decodeText } from "../../base/text-input.ts";
+import { composeText } from "../../base/compose-text.ts";
 import { callersVariables } from "../callers-files.ts";
 import type { Environment } from "../docker-programs.ts";
-import { documentsIn, textOf } from "../policy-files.ts";
+import { documentsIn, withLineFeeds } from "../policy-files.ts";
 import { isWeftKey } from "./config.ts";
 import { valueAt } from "./editing/values.ts";
 import { readBytes } from "./files.ts";
@@ -39,7 +39,7 @@ export const filesIn = (paths: readonly string[]): Files =>
 
 /** Returns the files' documents, without what `!reset` and `!override` have removed. */
 export function documentsOf(files: Files): ComposeDocument[] {
-  const all = files.flatMap(([name, bytes]) => documentsIn(name, textOf(name, bytes)));
+  const all = files.flatMap(([name, bytes]) => documentsIn(name, withLineFeeds(composeText(bytes))));
   const documents = all.map(([, , document]) => document);
   return all.map(([value, where, document], at) => ({ root: inForce(value, document, documents.slice(at + 1)), where }));
 }
@@ -65,7 +65,7 @@ export function hasOnlyWeftSettings(files: Files): boolean {
 export const variableFiles = (folder: string, envFiles: readonly string[]): readonly string[] =>
   envFiles.length > 0 ? envFiles : [join(folder, ".env")];
 
-export const variablesInFile = (path: string): Environment => parse(decodeText(readBytes(path) ?? Buffer.alloc(0)));
+export const variablesInFile = (path: string): Environment => parse(composeText(readBytes(path) ?? Buffer.alloc(0)));
 
 /** The shell's variables take precedence, and then those of later files. */
 export const variablesIn = (paths: readonly string[], env: Environment): Environment =>

@@ -10,7 +10,7 @@ import { type Config, networksIn, weftSettingsOf } from "../compose/config.ts";
 import { differences } from "../compose/differences/differences.ts";
 import { needsCompose } from "../compose/differences/secrets.ts";
 import { type Container, composeLabel, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
-import { exists, readText, realPath } from "../compose/files.ts";
+import { exists, readAnyText, realPath } from "../compose/files.ts";
 import { invocationFor, panelOf, resolveProject } from "../compose/project.ts";
 import { UsageError } from "../errors.ts";
 import { attachedCompose } from "./attached.ts";
@@ -148,7 +148,7 @@ async function planOf(request: Request, resolved: Resolved, scope: Scope, change
   const found = Object.fromEntries(
     Object.keys(texts)
       .toReversed()
-      .map((path) => [path, readText(path)]),
+      .map((path) => [path, readAnyText(path)]),
   );
   return {
     format: 2,

@@ -4,7 +4,7 @@ import type { Resolved } from "../compose/compose.ts";
 import { otherImage } from "../compose/differences/differences.ts";
 import { changedSecrets } from "../compose/differences/secrets.ts";
 import { type Container, hasStarted, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
-import { exists, readText } from "../compose/files.ts";
+import { exists, readAnyText } from "../compose/files.ts";
 import { invocationFor, resolveProject } from "../compose/project.ts";
 import { givingUpLines } from "./giving-up.ts";
 import { soleCopies } from "./layers/copies.ts";
@@ -23,7 +23,7 @@ function readFiles({ project, env }: Request, { to, from }: Plan): Promise<Resol
 
 /** Says what has happened since the plan was made, apart from its own steps. Null: nothing. */
 async function changeSince({ docker, project }: Request, plan: Plan, { compose, config }: Resolved): Promise<string | null> {
-  const isKnown = (path: string): boolean => [plan.found, plan.to.texts, plan.from.texts].some((texts) => texts[path] === readText(path));
+  const isKnown = (path: string): boolean => [plan.found, plan.to.texts, plan.from.texts].some((texts) => texts[path] === readAnyText(path));
   if (digestOf(config) !== plan.digest || !Object.keys(plan.found).every(isKnown)) return "its files or variables have changed";
   for (const before of plan.containers) {
     const now = project.containers.find((one) => replicaOf(one) === before.replica);

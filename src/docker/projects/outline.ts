@@ -47,7 +47,8 @@ async function parseFile(path: string): Promise<ComposeFile[]> {
   const found = await stat(path);
   if (!found.isFile() || found.size > FILE_BYTES_MAX) throw new Error(`${path} is no Compose file`);
   const { yamlDocuments } = await import("../../base/yaml.ts");
-  return yamlDocuments(await readFile(path, "utf8"), { merge: true }).map((document) => composeFile.parse(document.toJS() ?? {}));
+  const { composeText } = await import("../../base/compose-text.ts");
+  return yamlDocuments(composeText(await readFile(path)), { merge: true }).map((document) => composeFile.parse(document.toJS() ?? {}));
 }
 
 function readOnce(path: string): Promise<ComposeFile[]> {

@@ -63,7 +63,6 @@ describe("a key file with the prefix", () => {
   it.each([
     ["as it was printed", Buffer.from(`${FILE}\n`)],
     ["with a BOM, spaces and CRLF", Buffer.from(`\ufeff  ${FILE} \r\n`)],
-    ["in UTF-16, as PowerShell writes it", Buffer.from(`\ufeff${FILE}\r\n`, "utf16le")],
   ])("is read %s", (_, keyFile) => {
     const secret = peerSecret(request({ keyFile }));
     if (secret?.kind !== "seed") throw new Error("no seed");

@@ -50,8 +50,6 @@ const SAVED: readonly (readonly [how: string, save: (text: string) => Buffer])[]
   ["with a byte order mark", (text) => Buffer.from(`\ufeff${text}`)],
   ["with the line ends of old Macs", (text) => Buffer.from(text.replace(/\n/g, "\r"))],
   ["with Windows' line ends", (text) => Buffer.from(text.replace(/\n/g, "\r\n"))],
-  ["in UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
-  ["in UTF-16, the other byte first", (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
   ["without an end of the last line", (text) => Buffer.from(text.trimEnd())],
   ["with empty lines at the end", (text) => Buffer.from(`${text}\n \n`)],
 ];
@@ -63,13 +61,16 @@ describe.each(FILES)("%s", (_, text, read) => {
     expect(read(save(text))).toEqual(plain);
   });
 
-  it("in UTF-16 without a mark is refused by that name", () => {
-    expect(() => read(Buffer.from(text, "utf16le"))).toThrow("it looks like UTF-16 without a byte order mark: save the file as UTF-8");
+  it.each([
+    ["UTF-16", Buffer.from(`\ufeff${text}`, "utf16le")],
+    ["UTF-16, the other byte first,", Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
+    ["Latin-1", Buffer.concat([Buffer.from(text.trimEnd()), Buffer.from("\n#\xfc", "latin1")])],
+  ])("in %s is refused with the rule and the remedy", (__, bytes) => {
+    expect(() => read(bytes)).toThrow(/it is not UTF-8: save it as UTF-8 .*Set-Content -Encoding utf8/);
   });
 
-  it("in another encoding is refused by the line", () => {
-    const latin = Buffer.concat([Buffer.from(text.trimEnd()), Buffer.from("\n#\xfc", "latin1")]);
-    expect(() => read(latin)).toThrow(`line ${text.trimEnd().split("\n").length + 1} is not UTF-8: save the file as UTF-8`);
+  it("in UTF-16 without a mark is refused", () => {
+    expect(() => read(Buffer.from(text, "utf16le"))).toThrow();
   });
 });
 

@@ -54,14 +54,15 @@ describe("a file of variables", () => {
     expect(() => environment({ envFrom: [path] }, CALLER)).toThrow(`invalid env file (${path}): ${reason} -e NAME="$(cat FILE)"`);
   });
 
-  it("may be UTF-8 or UTF-16 with its byte order mark, and has to be text", () => {
+  it("is UTF-8, with or without a byte order mark, as for Docker", () => {
     expect(environment({ envFrom: [file("\ufeffA=1")] }, CALLER)).toEqual(["A=1"]);
-    expect(environment({ envFrom: [file(Buffer.from("\ufeffA=ü\r\nB=2\r\n", "utf16le"))] }, CALLER)).toEqual(["A=ü", "B=2"]);
-    const latin = file(Uint8Array.of(65, 61, 49, 10, 66, 61, 255));
-    expect(() => environment({ envFrom: [latin] }, CALLER)).toThrow(
-      `invalid env file (${latin}): line 2 is not UTF-8: save the file as UTF-8`,
+    for (const bytes of [Buffer.from("\ufeffA=ü\r\n", "utf16le"), Buffer.from("# ü\nA=1", "latin1")]) {
+      const path = file(bytes);
+      expect(() => environment({ envFrom: [path] }, CALLER)).toThrow(`invalid env file (${path}): it is not UTF-8: save it as UTF-8`);
+    }
+    expect(() => environment({ envFrom: [file(Buffer.from("A=1\n", "utf16le"))] }, CALLER)).toThrow(
+      "line 1: the variable contains a NUL byte",
     );
-    expect(() => environment({ envFrom: [file(Buffer.from("A=1\n", "utf16le"))] }, CALLER)).toThrow("it looks like UTF-16");
     expect(() => environment({ envFrom: [file("A=1\nB=\0secret")] }, CALLER)).toThrow(/: line 2: the variable contains a NUL byte[^:]*$/);
   });
 

@@ -150,7 +150,6 @@ it.each<[string, string | Buffer]>([
   ["between empty documents", `---\n---\n${FILE}---\n# nothing\n`],
   ["in a list", `apiVersion: v1\nkind: List\nitems:\n- ${FILE.trimEnd().replaceAll("\n", "\n  ")}\n`],
   ["in a list of one kind, whose items don't repeat it", TYPED_LIST],
-  ["in UTF-16, as PowerShell's > writes it", Buffer.from(`\uFEFF${FILE.replaceAll("\n", "\r\n")}`, "utf16le")],
   ["with merge keys", FILE.replace("      app: db\n", "      <<: &own {app: db}\n")],
   [
     "with what the API server adds",
@@ -161,6 +160,12 @@ it.each<[string, string | Buffer]>([
   writeFileSync(path, text);
   expect(await weft("apply", "-f", path)).toMatchObject({ code: 0, stdout: "policy db created\n" });
   expect(last()).toEqual([POLICY]);
+});
+
+it("refuses a file in UTF-16, as PowerShell's > writes it, by its name", async () => {
+  const path = join(folder, "policy.yaml");
+  writeFileSync(path, Buffer.from(`\uFEFF${FILE}`, "utf16le"));
+  expect(await weft("apply", "-f", path)).toMatchObject({ code: 2, stderr: expect.stringContaining(`${path}: it is not UTF-8`) });
 });
 
 const OTHERS =

@@ -113,13 +113,22 @@ describe("services with domains", () => {
   it.each([
     ["with a line end", Buffer.from("sésame \n")],
     ["from Notepad", Buffer.from("\ufeffsésame \r\n")],
-    ["from PowerShell", Buffer.from("\ufeffsésame \r\n", "utf16le")],
   ])("store the hash of a password %s, and never show it", async (_, content) => {
     await weft("service", "update", "--password-add", `anna=@${file(content)}`, "web");
     const { passwords } = (await api.controller.services.inspect("web")).service;
     expect(compareSync("sésame ", passwords!.anna!)).toBe(true);
     expect((await inspected("web")).PasswordUsers).toEqual(["anna"]);
     expect((await weft("service", "inspect", "web")).stdout).not.toContain(passwords!.anna);
+  });
+
+  it.each([
+    ["UTF-16", Buffer.from("\ufeffsésame\r\n", "utf16le"), ": it is not UTF-8"],
+    ["Latin-1", Buffer.from("sésame\n", "latin1"), ": it is not UTF-8"],
+    ["UTF-16 without a mark", Buffer.from("sesame", "utf16le"), " has a NUL character"],
+  ])("refuse a password in %s, and name its file", async (_, content, reason) => {
+    const path = file(content);
+    const { code, stderr } = await weft("service", "update", "--password-add", `anna=@${path}`, "web");
+    expect([code, stderr]).toEqual([2, expect.stringContaining(`${path}${reason}`)]);
   });
 
   it.each([

@@ -67,8 +67,10 @@ function hashFindings(resolved: Resolved, inspected: Inspected, defaults: Docker
   if (certain.length + others.length > 0) return certain;
   const version = composeLabel(container, "version");
   if (compose.isFirst) return [{ kind: "unknown", what: "its settings in the files may differ from those that it runs with" }];
-  if (version.replace(/^v/, "") === compose.version.replace(/^v/, "") || compose.version.startsWith(`${version}+`))
-    return [{ kind: "settings", what: "its settings in the files differ from those that it runs with" }];
+  const isSameVersion = version.replace(/^v/, "") === compose.version.replace(/^v/, "") || compose.version.startsWith(`${version}+`);
+  // Compose hashes a variable's bytes, but `config` replaces those that aren't UTF-8.
+  const canReproduceHash = isSameVersion && !JSON.stringify(service).includes("\ufffd");
+  if (canReproduceHash) return [{ kind: "settings", what: "its settings in the files differ from those that it runs with" }];
   return findings.map((one) => ({ ...one, what: `Compose ${version} has created it, and ${one.what}` }));
 }
 

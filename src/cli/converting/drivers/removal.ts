@@ -9,7 +9,7 @@ import { withoutSettings } from "../../compose/editing/remove.ts";
 import type { Setting, Written } from "../../compose/editing/set.ts";
 import { reverted } from "../../compose/editing/splices.ts";
 import { withoutEntry } from "../../compose/file-list.ts";
-import { isSamePath, readText } from "../../compose/files.ts";
+import { isSamePath, readAnyText, readText } from "../../compose/files.ts";
 import type { Invocation } from "../../compose/invocation.ts";
 import { PLACEHOLDER } from "../../compose/targets.ts";
 import { documentsOf } from "../../compose/without-compose.ts";
@@ -76,6 +76,6 @@ export function withoutDrivers(removal: Removal, paths: readonly string[], keptD
     (path) => texts[path] === PLACEHOLDER && removal.edits.some((one) => one.isListed && isSamePath(one.path, path)),
   );
   if (listed === undefined || typeof chosenBy === "string") return { files, texts };
-  texts[chosenBy.envFile!] = withoutEntry(readText(chosenBy.envFile!)!, chosenBy, folder, listed);
+  texts[chosenBy.envFile!] = withoutEntry(readAnyText(chosenBy.envFile!)!, chosenBy, folder, listed);
   return { files: files.filter((path) => path !== listed), texts };
 }
