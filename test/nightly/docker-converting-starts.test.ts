@@ -93,7 +93,7 @@ describe("a main file that git tracks", () => {
     const shop = await tracked("served");
     const deploy = await withUnit(shop);
     const said = await expectRefused(shop, CONVERT);
-    expect(said).toContain("/etc/systemd/system/served.service starts it without an override");
+    expect(said).toContain("/etc/systemd/system/served.service starts the project without an override");
     await shop.must(`${commandsIn(said)[0]} --yes && ${deploy}`);
     await expectWorks(shop, "weft");
     await observe(shop);

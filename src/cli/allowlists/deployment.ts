@@ -5,6 +5,7 @@ import { type Config, type ServiceConfig, scaleOf, weftSettingsOf } from "../com
 import { differences } from "../compose/differences/differences.ts";
 import { type Container, Docker, nameOf, serviceOf } from "../compose/docker.ts";
 import type { Invocation } from "../compose/invocation.ts";
+import { scheduledJobs } from "../compose/profiles.ts";
 import { findProject, hasOldNames, type Project, resolveProject } from "../compose/project.ts";
 import type { Environment } from "../docker-programs.ts";
 
@@ -59,9 +60,11 @@ export async function examineDeployment(invocation: Invocation, env: Environment
     const certain = found.filter(({ kind }) => kind !== "unknown");
     const changes = certain.map(({ container, what }) => `${serviceOf(container)}: ${what}`);
     const services = deployedServices(config, containers);
+    const profiles = services.flatMap((one) => one.profiles);
+    const jobs = scheduledJobs(config, profiles).map((name) => `${name}: this scheduled job would be registered, unless it already is`);
     return {
       commandLine: await compose.commandLine(),
-      differences: [...new Set([...changes, ...sideEffects(project, config, containers)])],
+      differences: [...new Set([...changes, ...sideEffects(project, config, containers), ...jobs])],
       isCertain: certain.length === found.length,
       services,
       isPlain: isPlain(config, services),

@@ -13,8 +13,9 @@ import { needsLastFile } from "../compose/drafts.ts";
 import { fileListOf } from "../compose/file-list.ts";
 import { defaultFiles, exists, isSamePath } from "../compose/files.ts";
 import { type Invocation, invocationOf, visibleStart } from "../compose/invocation.ts";
+import { scheduledJobs } from "../compose/profiles.ts";
 import { findProject, othersUsing } from "../compose/project.ts";
-import { type Target, targetAt, targetsOf } from "../compose/targets.ts";
+import { type Target, type TargetFacts, targetAt, targetsOf, whyNoOverride } from "../compose/targets.ts";
 import {
   documentsOf,
   type Files,
@@ -114,17 +115,18 @@ const hasLists = (path: string): boolean => orNull(() => JSON.stringify(document
 async function usualTarget(
   project: Project,
   invocation: Invocation,
-  needsOverride: boolean,
-  env: Environment,
+  facts: Pick<TargetFacts, "env" | "needsOverride" | "scheduledJob">,
 ): Promise<Pick<Destination, "target" | "fallback">> {
-  const { choices, startedBy } = await targetsOf(invocation, { env, needsOverride, isMainShared: false, startedBy: null });
+  const targets = await targetsOf(invocation, { ...facts, isMainShared: false, startedBy: null });
+  const { choices } = targets;
   const override = choices.find(({ path }) => invocation.chosenBy === "default" && path !== invocation.files[0]);
   const converted = choices.find(({ path }) => isSamePath(path, project.layout.conversion?.file ?? ""));
   const target = override !== undefined && (converted === undefined || hasLists(override.path)) ? override : (converted ?? choices[0]);
   if (target !== undefined && (target === override || !target.isTracked))
     return { target, fallback: target === override ? undefined : override };
   const path = target?.path ?? invocation.files[0]!;
-  const why = startedBy === null ? "" : `, because ${startedBy} starts the project without an override`;
+  const reason = whyNoOverride(targets);
+  const why = reason === null ? "" : `, because ${reason}`;
   throw new UsageError(
     `the lists belong in ${path}${why}, but ${target === undefined ? "it is read-only" : "git tracks it"}: to edit it anyway, run ${writeLine(project.name, path)}`,
   );
@@ -170,8 +172,9 @@ export async function destinationOf(project: Project, given: string | true, host
     throw new UsageError(
       `project ${name} runs with ${start.files.join(" and ")}, so applying ${last} would also deploy its other settings: run ${writeLine(name, start.files.at(-1)!)}, or deploy ${last} first`,
     );
+  const facts = { env, needsOverride: needsLast, scheduledJob: resolved === null ? undefined : scheduledJobs(resolved.config)[0] };
   const { target, fallback } =
-    path === null ? await usualTarget(project, invocation, needsLast, env) : { target: await targetAt(path, invocation, env) };
+    path === null ? await usualTarget(project, invocation, facts) : { target: await targetAt(path, invocation, env) };
   const sharedWith = start === null ? [] : await othersReading(name, target, env);
   if (path === null && sharedWith.length > 0)
     throw new UsageError(

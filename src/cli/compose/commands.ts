@@ -10,6 +10,7 @@ import { type Container, nameOf, serviceOf } from "./docker.ts";
 import { fileListOf } from "./file-list.ts";
 import { areSamePaths, defaultFiles, exists, isSamePath } from "./files.ts";
 import { type Invocation, movedTo } from "./invocation.ts";
+import { profilesFor, withProfiles } from "./profiles.ts";
 import { stagesOf } from "./stages.ts";
 import { documentsOf, filesIn, lastValue, variableFiles, variablesIn } from "./without-compose.ts";
 
@@ -53,6 +54,8 @@ export interface DeployedService {
   readonly scale: number | null;
   /** See stages.ts. */
   readonly stage: number;
+  /** Those that a command for it must activate. */
+  readonly profiles: readonly string[];
 }
 
 /** The services of these containers. */
@@ -75,6 +78,7 @@ export function deployedServices(config: Config, containers: readonly Container[
       mayUpdate: service.pull_policy !== undefined,
       scale: members.length === scaleOf(service) ? null : members.length,
       stage: stages.findIndex((stage) => stage.includes(name)),
+      profiles: profilesFor(config, [name]),
     };
   });
 }
@@ -91,6 +95,7 @@ export function deployLines(compose: string, services: readonly DeployedService[
     const flags = [isUp ? "-d" : "--no-start", ...(isForced || stage > 0 ? ["--force-recreate"] : []), "--no-deps"];
     if (some.some(({ mayUpdate }) => mayUpdate)) flags.push("--no-build --pull never");
     const scales = some.flatMap(({ name, scale }) => (scale === null ? [] : `--scale ${name}=${scale}`));
-    return [compose, "up", ...flags, ...scales, ...some.map(({ name }) => shellWord(name))].join(" ");
+    const profiles = [...new Set(some.flatMap((one) => one.profiles))];
+    return [withProfiles(compose, profiles), "up", ...flags, ...scales, ...some.map(({ name }) => shellWord(name))].join(" ");
   });
 }

@@ -17,7 +17,7 @@ import { documentsOf, filesIn, lastValue, variableFiles } from "./without-compos
 export interface Resolved {
   readonly compose: Compose;
   readonly config: Config;
-  /** Compose's options with which other commands see the same services. */
+  /** Compose's options with which `config` sees the same services. They are only for reading: see profiles.ts. */
   readonly profiles: readonly string[];
   /** Those that have containers. */
   readonly services: readonly string[];
@@ -127,7 +127,7 @@ export class Compose {
   }
 
   /**
-   * Runs a command for services of any profile. Naming a service only activates its own profiles, but not those of its dependencies. All
+   * Reads the services of all profiles. Naming a service only activates its own profiles, but not those of its dependencies. All
    * profiles together fail if an unused one lacks its env_file.
    */
   async #inProfiles(sources: readonly Source[], argv: readonly string[], services: readonly string[]): Promise<[string, string[]]> {
@@ -141,7 +141,7 @@ export class Compose {
     }
   }
 
-  /** Returns the files as Compose resolves them, and the options with which other commands see the same services. */
+  /** Returns the files as Compose resolves them, and the options with which it has read them. */
   async config(sources: readonly Source[], services: readonly string[]): Promise<{ config: Config; profiles: string[] }> {
     const [text, profiles] = await this.#inProfiles(sources, this.isFirst ? ["config"] : ["config", "--format", "json"], services);
     return { config: (this.isFirst ? yamlValue(text) : JSON.parse(text)) as Config, profiles };

@@ -46,10 +46,18 @@ export interface ServiceConfig {
   readonly configs?: readonly SecretReference[];
   readonly ports?: readonly (string | PortConfig)[];
   readonly volumes_from?: readonly string[];
-  readonly depends_on?: Readonly<Record<string, unknown>>;
+  readonly depends_on?: Readonly<Record<string, { readonly required?: boolean; readonly [key: string]: unknown }>>;
+  readonly profiles?: readonly string[];
+  /** Set if a plugin of Compose manages the service instead of a container. */
+  readonly provider?: unknown;
   readonly scale?: number;
   readonly deploy?: { readonly replicas?: number };
   readonly [key: string]: unknown;
+}
+
+/** From Compose 5.6 on. It has most settings of a service. */
+export interface JobConfig extends ServiceConfig {
+  readonly triggers?: { readonly schedule?: readonly unknown[] };
 }
 
 export interface PoolConfig {
@@ -74,6 +82,7 @@ export interface NetworkConfig {
 
 export interface Config {
   readonly services: Readonly<Record<string, ServiceConfig>>;
+  readonly jobs?: Readonly<Record<string, JobConfig>>;
   readonly networks?: Readonly<Record<string, NetworkConfig | null>>;
   readonly volumes?: Readonly<Record<string, { readonly name?: string; readonly external?: unknown } | null>>;
   readonly secrets?: Readonly<Record<string, SecretConfig>>;

@@ -16,7 +16,7 @@ export interface Project {
   readonly name: string;
   /** The containers of its services, the oldest first. */
   readonly containers: readonly Container[];
-  /** All other containers of the host, including the project's own from `docker compose run`. */
+  /** All other containers of the host, including the project's own from `docker compose run`, and its helpers. */
   readonly others: readonly Container[];
   /** All networks of the host. */
   readonly networks: readonly Network[];
@@ -33,7 +33,14 @@ const PANEL_FOLDERS: Readonly<Record<string, RegExp>> = {
   "1Panel": /\/1panel\/(apps|docker)\//,
 };
 
-export const isService = (one: Container, project: string): boolean => projectOf(one) === project && composeLabel(one, "oneoff") !== "True";
+/** A hook's container, a provider's relay and a job's run also have the labels of a service. But `up` doesn't recreate them like one. */
+const HELPER_LABELS = ["com.docker.compose.hook", "com.docker.compose.relay", "com.docker.job.id"];
+
+/** Reports whether the container is a replica of one of the project's services. */
+export function isService(one: Container, project: string): boolean {
+  const isHelper = HELPER_LABELS.some((label) => one.Config.Labels?.[label] !== undefined);
+  return projectOf(one) === project && composeLabel(one, "oneoff") !== "True" && !isHelper;
+}
 
 /** How Compose was run when it created the container. */
 export const startedWith = (one: Container): ComposeStart => startOf(one.Config.Labels);

@@ -26,9 +26,13 @@ function tagsIn(document: Document, node: unknown = document.contents): Tags {
   return tags;
 }
 
-/** Returns a value without the keys that have one of the `removing` tags. As in Compose, a tag removes no item of a list. */
+/**
+ * Returns a value without the keys that have one of the `removing` tags. From compose-go 2.18 on, that includes KEY and KEY=VALUE in a
+ * list. Older versions keep those, but an allowlist that may be gone mustn't count.
+ */
 function without(value: unknown, tags: Tags, removing: readonly string[]): unknown {
-  if (tags.size === 0 || typeof value !== "object" || value === null || Array.isArray(value)) return value;
+  if (tags.size === 0 || typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.filter((item) => !removing.some((tag) => tag === tags.get(String(item).split("=")[0]!)));
   const kept = Object.entries(value).flatMap(([key, inner]) => {
     const found = tags.get(key) ?? NO_TAGS;
     if (typeof found !== "string") return [[key, without(inner, found, removing)]];

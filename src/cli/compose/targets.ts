@@ -6,6 +6,9 @@
 //   it and an override with settings      the override
 //   those of -f                           the last one
 //   those of COMPOSE_FILE in .env         an override, which it appends to that list
+//
+// A project with a scheduled job gets no new file. Docker keeps the list of files with a registered job, and after a change to it, `up`
+// fails until the user has run `down`.
 import { join } from "node:path";
 import type { Environment } from "../docker-programs.ts";
 import { type FileList, isOverrideName, WEFTS_OVERRIDE } from "./file-list.ts";
@@ -32,6 +35,14 @@ export interface Targets {
   readonly choices: readonly Target[];
   /** What starts the project without an override, such as a unit. Null: Weft knows of nothing. */
   readonly startedBy: string | null;
+  /** Set if this job rules out a new override. */
+  readonly scheduledJob?: string;
+}
+
+/** Says why the project can't get a new override, to follow "because". Null: Weft knows no reason. */
+export function whyNoOverride({ startedBy, scheduledJob }: Targets): string | null {
+  if (scheduledJob !== undefined) return `Compose would refuse the job ${scheduledJob} after a new file, if that job is registered`;
+  return startedBy === null ? null : `${startedBy} starts the project without an override`;
 }
 
 export interface TargetFacts {
@@ -42,6 +53,8 @@ export interface TargetFacts {
   readonly isMainShared: boolean;
   /** What is already known to start the project without its override. */
   readonly startedBy: string | null;
+  /** One of the project's jobs with a schedule, in any profile. Weft can't tell whether it is registered. */
+  readonly scheduledJob?: string | undefined;
 }
 
 /** What `convert --undo` leaves of a file that only had Weft's lines. Compose refuses an empty one. */
@@ -65,10 +78,12 @@ async function inDefaultFiles(invocation: Invocation, facts: TargetFacts): Promi
   if (facts.needsOverride && facts.startedBy === null) return { choices: [override, ...(main.isTracked ? [] : mains)], startedBy: null };
   const startedBy = facts.startedBy ?? (await findStartCommand(invocation, [mainPath], facts.env));
   if (startedBy !== null) return { choices: mains, startedBy };
+  const { scheduledJob } = facts;
+  if (scheduledJob !== undefined && !invocation.files.includes(overridePath)) return { choices: mains, startedBy, scheduledJob };
   return { choices: [...(facts.isMainShared ? [] : mains), { ...override, mayBeIgnored: true }], startedBy };
 }
 
-async function inFileList(invocation: Invocation, list: FileList, { env }: TargetFacts): Promise<Targets> {
+async function inFileList(invocation: Invocation, list: FileList, { env, scheduledJob }: TargetFacts): Promise<Targets> {
   const last = await targetAt(invocation.files.at(-1)!, invocation, env);
   if (isOverrideName(last.path) && !last.isTracked) return { choices: [last], startedBy: null };
   const startedBy = await findStartCommand(invocation, invocation.files, env);
@@ -76,6 +91,7 @@ async function inFileList(invocation: Invocation, list: FileList, { env }: Targe
   const usual = defaultFiles(invocation.folder)?.[1] ?? join(invocation.folder, "compose.override.yaml");
   const path = [usual, join(invocation.folder, WEFTS_OVERRIDE)].find(isFree);
   if (startedBy !== null || path === undefined) return { choices: [last], startedBy };
+  if (scheduledJob !== undefined) return { choices: [last], startedBy, scheduledJob };
   return { choices: [{ ...(await targetAt(path, invocation, env)), list, mayBeIgnored: true }], startedBy };
 }
 

@@ -9,8 +9,9 @@ import { type Container, networksOf, serviceOf } from "../compose/docker.ts";
 import { needsLastFile } from "../compose/drafts.ts";
 import type { Setting } from "../compose/editing/set.ts";
 import { defaultFiles } from "../compose/files.ts";
+import { scheduledJobs } from "../compose/profiles.ts";
 import { othersUsing } from "../compose/project.ts";
-import { type Target, type Targets, targetAt, targetsOf } from "../compose/targets.ts";
+import { type Target, type Targets, targetAt, targetsOf, whyNoOverride } from "../compose/targets.ts";
 import { type Change, draftChange, NoConsent } from "./drivers/drafting.ts";
 import { presentEdits, valueInFile } from "./drivers/edits.ts";
 import { COPIES, downgradeSetting, idSetting, MASQUERADE, masqueradeSetting, ownerSetting } from "./drivers/settings.ts";
@@ -53,6 +54,7 @@ async function targetsFor(request: Request, resolved: Resolved, scope: Scope): P
     needsOverride: invocation.chosenBy === "default" && invocation.files.length > 1 && (await needsLastFile(resolved)),
     isMainShared: othersUsing(project, invocation.files[0]!).some((one) => !othersUsing(project, override).includes(one)),
     startedBy: hasIgnoredOverride(request, resolved, scope) ? "its last deploy" : null,
+    scheduledJob: scheduledJobs(resolved.config)[0],
   });
 }
 
@@ -100,13 +102,14 @@ function besideDrivers(choices: readonly Target[], { config }: Resolved, { netwo
   return [...choices.filter(hasDrivers), ...choices.filter((one) => !hasDrivers(one))];
 }
 
-function consentRefusal({ project, wish }: Request, { compose }: Resolved, startedBy: string): Error {
+function consentRefusal({ project, wish }: Request, { compose }: Resolved, targets: Targets): Error {
   const [main, override] = defaultFiles(compose.invocation.folder)!;
-  const why = `${startedBy} starts it without an override, and git tracks ${basename(main)}`;
+  const why = `${whyNoOverride(targets)}, and git tracks ${basename(main)}`;
+  const otherwise = targets.scheduledJob === undefined ? "Or" : "Or, if none of its jobs is registered,";
   const advice = [
     "To let Weft edit that file, run this, and commit the change:",
     `  ${commandFor(project.name, { ...wish, files: [main] })}`,
-    `Or run this, and make sure that every start reads ${basename(override)} too:`,
+    `${otherwise} run this, and make sure that every start reads ${basename(override)} too:`,
     `  ${commandFor(project.name, { ...wish, files: [main, override] })}`,
   ];
   return refusal(project, [why], advice);
@@ -133,10 +136,10 @@ export async function fileChange(
   const optionOf = ({ key }: NetworkChange): string | undefined => networksIn(config).get(key)?.driver_opts?.[MASQUERADE];
   const masqueraded = toWeft.filter((one) => !obstacles.has(one.key) && (optionOf(one) ?? String(one.from.driver === "bridge")) === "true");
   const withVpn = masqueraded.filter((one) => hasVpn(one, scope.containers));
-  const { choices, startedBy } = await targetsFor(request, resolved, scope).catch(refused);
+  const targets = await targetsFor(request, resolved, scope).catch(refused);
   const change = await draftChange({
     resolved,
-    targets: besideDrivers(choices, resolved, scope),
+    targets: besideDrivers(targets.choices, resolved, scope),
     wanted: new Map(scope.networks.map((one) => [one.key, one.to])),
     settings: [
       ...replacedSettings(request, resolved, scope),
@@ -147,7 +150,7 @@ export async function fileChange(
     unmasqueraded: [...obstacles.keys()],
     unowned,
     edits: presentEdits(facts.conversion?.edits, compose.invocation.files),
-    mayEdit: async (target) => ask !== null && (await mayEditTracked(ask, target, startedBy)),
-  }).catch((error) => (error instanceof NoConsent ? Promise.reject(consentRefusal(request, resolved, startedBy!)) : refused(error)));
+    mayEdit: async (target) => ask !== null && (await mayEditTracked(ask, target, whyNoOverride(targets))),
+  }).catch((error) => (error instanceof NoConsent ? Promise.reject(consentRefusal(request, resolved, targets)) : refused(error)));
   return { ...change, obstacles, unowned };
 }

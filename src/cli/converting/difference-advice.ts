@@ -72,6 +72,14 @@ async function updateAdvice({ request, resolved: { compose, config }, scope, fou
   ];
 }
 
+/** The advice if a provider may have set a differing service's variables. Compose only passes them on with its dependencies. */
+function providerAdvice({ request, resolved: { config }, found }: Differing): string[] | null {
+  const awaited = found.flatMap(({ container }) => Object.keys(config.services[serviceOf(container)]!.depends_on ?? {}));
+  const provided = awaited.find((name) => config.services[name]?.provider !== undefined);
+  if (provided === undefined) return null;
+  return [`The provider of ${provided} may have set variables, and Weft doesn't run providers.`, ...byHand(request)];
+}
+
 async function adviceFor(differing: Differing): Promise<string[]> {
   const { request, resolved, scope, found } = differing;
   // With other network settings in the files, `up` would stop the project, and then fail or lose its fixed addresses.
@@ -84,6 +92,8 @@ async function adviceFor(differing: Differing): Promise<string[]> {
   const unused = await unusedFileAdvice(differing);
   if (unused !== null) return [...unused, onPurpose];
   const unset = await unsetVariables(differing);
+  const ofProvider = unset.length === 0 ? providerAdvice(differing) : null;
+  if (ofProvider !== null) return ofProvider;
   if (unset.length > 0 || found.some(({ kind }) => kind === "loss")) return [...shellAdvice(differing, unset), onPurpose];
   return isHalfApplied ? [onPurpose, ...byHand(request)] : await updateAdvice(differing);
 }

@@ -3,6 +3,7 @@ import { shellWord } from "../../base/shell-word.ts";
 import { deployedServices, deployLines } from "../compose/commands.ts";
 import type { Resolved } from "../compose/compose.ts";
 import { type Container, nameOf, replicaOf } from "../compose/docker.ts";
+import { profilesFor, withProfiles } from "../compose/profiles.ts";
 import { archivePath, copiesIn, soleCopies } from "./layers/copies.ts";
 import { type Before, type Plan, servicesOf } from "./plan.ts";
 import { refusal } from "./refusal.ts";
@@ -31,7 +32,7 @@ export async function givingUpLines(
   const recreated = isHalfway ? plan.containers.filter(({ service }) => services.includes(service)) : [];
   const known = deployedServices(config, project.containers);
   const creating = services.map((name) => ({
-    ...(known.find((one) => one.name === name) ?? { name, mayUpdate: true, scale: null, stage: 0 }),
+    ...(known.find((one) => one.name === name) ?? { name, mayUpdate: true, scale: null, stage: 0, profiles: profilesFor(config, [name]) }),
     isUp: false,
   }));
   const waiting = [...soleCopies(copies, project.containers), ...recreated].map(({ name }) => name);
@@ -43,7 +44,7 @@ export async function givingUpLines(
   return chained([
     ...deployLines(line, creating, isHalfway),
     ...saved.map((name) => unpacking(copies, name)),
-    ...(starting.length > 0 ? [`${line} start ${starting.map(shellWord).join(" ")}`] : []),
+    ...(starting.length > 0 ? [`${withProfiles(line, profilesFor(config, starting))} start ${starting.map(shellWord).join(" ")}`] : []),
     `rm -rf ${shellWord(path)} ${shellWord(copies)}`,
   ]);
 }

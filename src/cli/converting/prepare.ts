@@ -11,8 +11,10 @@ import { differences } from "../compose/differences/differences.ts";
 import { needsCompose } from "../compose/differences/secrets.ts";
 import { type Container, composeLabel, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
 import { exists, readAnyText, realPath } from "../compose/files.ts";
+import { profilesFor, withProfiles } from "../compose/profiles.ts";
 import { invocationFor, panelOf, resolveProject } from "../compose/project.ts";
 import { UsageError } from "../errors.ts";
+import { profileOptions } from "./active-profiles.ts";
 import { attachedCompose } from "./attached.ts";
 import { type FileChange, fileChange } from "./change.ts";
 import { requireOpenPorts } from "./closing-ports.ts";
@@ -33,6 +35,7 @@ import { isAsleep } from "./sleepers.ts";
 
 export interface Prepared {
   readonly compose: Compose;
+  /** Compose's options that activate the profiles of the plan's services. */
   readonly profiles: readonly string[];
   /** With the new drivers. */
   readonly config: Config;
@@ -85,7 +88,7 @@ async function requireStartable({ project, facts }: Request, { compose, config }
   if (stopped.length === 0) return;
   const services = [...new Set(stopped.map(serviceOf))].map(shellWord).join(" ");
   const why = `only Compose gives ${services} its secrets, configs or hooks, and it would also start ${stopped.map(nameOf).join(", ")}`;
-  const starting = `  ${await compose.commandLine()} start ${services}`;
+  const starting = `  ${withProfiles(await compose.commandLine(), profilesFor(config, stopped.map(serviceOf)))} start ${services}`;
   throw refusal(project, [why], ["Remove the stopped replicas, or start them, and run this command again:", starting]);
 }
 
@@ -174,7 +177,7 @@ export async function prepare(request: Request): Promise<Prepared> {
     throw refusal(project, ["Coolify manages its networks, and warns of outages with others"], []);
   if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(request));
   const resolved = await readFiles(request).catch(fail);
-  const { compose, profiles, config } = resolved;
+  const { compose, config } = resolved;
   const identity = await chooseIdentity(request, config, facts.clusterId);
   const scope = scopeOf(project, config, wish, facts, wish.goal === "cluster" ? identity.id : "");
   const held = scope.held.flatMap((one) => heldLines(request, one));
@@ -191,6 +194,7 @@ export async function prepare(request: Request): Promise<Prepared> {
   const attached = scope.containers.length === 0 ? null : await attachedCompose(compose.invocation, env);
   if (attached !== null) throw attachedRefusal(request, attached);
   await requireAbleCompose(request, compose, scope);
+  const profiles = profileOptions(project, resolved, scope.containers.map(serviceOf));
   const compared = { resolved, containers: scope.containers, home: env.HOME, mayChangeAddresses: wish.goal === "files" };
   const found = await differences(docker, compared).catch(fail);
   if (found.length > 0) throw await differenceRefusal({ request, resolved, scope, found });

@@ -37,13 +37,13 @@ export function terminalOf({ host, format, quiet }: CliSession): Ask | null {
     });
 }
 
-/** `startedBy`: what starts the project with -f. Null: Weft knows of nothing. */
-export async function mayEditTracked(ask: Ask, { path }: Target, startedBy: string | null): Promise<boolean> {
+/** `reason`: why an override wouldn't do. Null: Weft knows none. */
+export async function mayEditTracked(ask: Ask, { path }: Target, reason: string | null): Promise<boolean> {
   const name = basename(path);
   const why =
-    startedBy === null
+    reason === null
       ? `Every start of the project reads it. Otherwise Weft uses the override, and a start with \`-f ${name}\` would then break the project.`
-      : `No other file will do, because ${startedBy} starts the project without an override.`;
+      : `No other file will do, because ${reason}.`;
   return /^y(es)?$/.test(
     (await ask(`Git tracks ${name}, so you would have to commit a change there.\n${why}\nEdit ${name}? [y/N] `)) ?? "",
   );

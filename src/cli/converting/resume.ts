@@ -6,9 +6,10 @@ import { changedSecrets } from "../compose/differences/secrets.ts";
 import { type Container, hasStarted, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
 import { exists, readAnyText } from "../compose/files.ts";
 import { invocationFor, resolveProject } from "../compose/project.ts";
+import { profileOptions } from "./active-profiles.ts";
 import { givingUpLines } from "./giving-up.ts";
 import { soleCopies } from "./layers/copies.ts";
-import { digestOf, guestOf, type Plan } from "./plan.ts";
+import { digestOf, guestOf, type Plan, servicesOf } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { lostVolume } from "./recreate.ts";
 import { refusal } from "./refusal.ts";
@@ -23,7 +24,8 @@ function readFiles({ project, env }: Request, { to, from }: Plan): Promise<Resol
 
 /** Says what has happened since the plan was made, apart from its own steps. Null: nothing. */
 async function changeSince({ docker, project }: Request, plan: Plan, { compose, config }: Resolved): Promise<string | null> {
-  const isKnown = (path: string): boolean => [plan.found, plan.to.texts, plan.from.texts].some((texts) => texts[path] === readAnyText(path));
+  const isKnown = (path: string): boolean =>
+    [plan.found, plan.to.texts, plan.from.texts].some((texts) => texts[path] === readAnyText(path));
   if (digestOf(config) !== plan.digest || !Object.keys(plan.found).every(isKnown)) return "its files or variables have changed";
   for (const before of plan.containers) {
     const now = project.containers.find((one) => replicaOf(one) === before.replica);
@@ -68,7 +70,7 @@ function withNewGuests({ project, facts }: Request, plan: Plan): Plan {
 export async function resume(request: Request, plan: Plan, path: string, copies: string): Promise<Prepared | null> {
   const { project, wish } = request;
   const resolved = await readFiles(request, plan);
-  const { compose, profiles, config } = resolved;
+  const { compose, config } = resolved;
   const change = await changeSince(request, plan, resolved);
   const isUp = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && one.State.Running);
   const down = plan.containers.filter(({ state, replica }) => state !== "stopped" && !isUp(replica));
@@ -78,6 +80,7 @@ export async function resume(request: Request, plan: Plan, path: string, copies:
   if (down.length === 0 && waiting.length === 0 && (change !== null || wantsMore)) return null;
   if (change === null) {
     requireFreeNetworks(request, plan);
+    const profiles = profileOptions(project, resolved, servicesOf(plan.containers));
     const hasRun = (replica: string): boolean => project.containers.some((one) => replicaOf(one) === replica && hasStarted(one));
     const ranWithoutFiles = waiting.filter(({ replica }) => hasRun(replica)).map(({ name }) => name);
     return { compose, profiles, config, plan: withNewGuests(request, plan), scope: null, change: null, ranWithoutFiles };

@@ -10,7 +10,7 @@ export const wasRefused = ({ State }: Container): boolean => !State.Running && p
 /** Reports whether Compose would only have started the container after the other. */
 function waitsFor(config: Config, container: Container, other: Container): boolean {
   const service = config.services[serviceOf(container)]!;
-  const profilesOf = (one: Container): string[] | undefined => config.services[serviceOf(one)]!.profiles as string[] | undefined;
+  const profilesOf = (one: Container): readonly string[] | undefined => config.services[serviceOf(one)]!.profiles;
   // Nothing tells whether a profile of its own was active.
   if (profilesOf(container)?.some((name) => profilesOf(other)?.includes(name)) === false) return false;
   return [serviceOf(container), ...awaitedServices(service)].includes(serviceOf(other)) || namedContainers(service).includes(nameOf(other));

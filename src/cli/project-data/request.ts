@@ -6,6 +6,7 @@ import { notFound } from "../../base/errors.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import { dockerName, driversOf, type NetworkConfig, networkKeysOf, type ServiceConfig, scaleOf, unescaped } from "../compose/config.ts";
 import type { Docker, Labels } from "../compose/docker.ts";
+import { isActive } from "../compose/profiles.ts";
 import type { ProjectFiles } from "./files.ts";
 import { type Missing, type Mount, mountsOf } from "./mounts.ts";
 
@@ -36,13 +37,9 @@ function namesToStart({ compose, config, activeProfiles }: ProjectFiles, named: 
   const all = Object.keys(config.services).sort();
   const unknown = named.find((name) => !all.includes(name));
   if (unknown !== undefined) throw notFound(`project ${compose.invocation.name} has no service ${unknown}: choose among ${all.join(", ")}`);
-  const isActive = (service: ServiceConfig): boolean => {
-    const profiles = (service.profiles ?? []) as readonly string[];
-    return profiles.length === 0 || activeProfiles.some((one) => one === "*" || profiles.includes(one));
-  };
   // A sidecar only starts if the service whose network it uses runs too.
   const needed = named.flatMap((name) => [name, sharesWithOf(config.services[name]!)]);
-  const chosen = all.filter((name) => (named.length > 0 ? needed.includes(name) : isActive(config.services[name]!)));
+  const chosen = all.filter((name) => (named.length > 0 ? needed.includes(name) : isActive(config.services[name]!, activeProfiles)));
   return chosen.filter((name) => scaleOf(config.services[name]!) > 0);
 }
 

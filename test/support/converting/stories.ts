@@ -103,6 +103,46 @@ export function convertingStories(suite: Suite): void {
     expect(await busy.files()).toBe(found);
   });
 
+  it("follows dependencies across profiles, and converts the networks of unused ones", async () => {
+    const file = `services:
+      web: { image: nginx, depends_on: { cache: { condition: service_started, required: false } } }
+      cache: { image: redis, profiles: [cache], networks: [default, back] }
+      api: { image: my-api, profiles: [api], depends_on: [db] }
+      db: { image: redis, profiles: [data] }
+      report: { image: busybox, profiles: [api], depends_on: [mail] }
+      mail: { image: busybox, profiles: [mail] }\nnetworks: { back: {} }\n`;
+    const up = "docker compose --profile '*' up -d api && docker compose up -d && docker stop across-db-1";
+    const shop = await start("across", { "compose.yaml": file }, up);
+    const kept = await shop.kept();
+    await shop.must(`COMPOSE_PROFILES=cache ${CONVERT}`);
+    // Compose 2.26 has also created the unused network, which only returns with its first container.
+    expect(await shop.kept()).toEqual({ ...kept, subnets: expect.arrayContaining([expect.stringContaining("across_default")]) });
+    await shop.must("docker compose --profile cache up -d");
+    expect([await shop.driver(), await shop.driver("back")]).toEqual(["weft", "weft"]);
+    expect(await shop.must("docker exec across-api-1 wget -qO- http://cache:6379/")).toBe("hello");
+  });
+
+  it("accepts the encodings that Compose accepts, and changes no other byte", async () => {
+    const file = `services:\n  web: { image: nginx, env_file: web.env, environment: { CITY: "\${CITY}" } }\n`;
+    const saving = [
+      "printf '# f\\374r\\nCITY=Z\\374rich\\nCOMPOSE_FILE=compose.yaml\\n' | tee web.env > .env",
+      "iconv -t utf-16 plain > compose.yaml",
+    ];
+    const shop = await start("latin", { plain: file }, `${saving.join(" && ")} && docker compose up -d`);
+    const kept = await shop.kept();
+    const found = await shop.must("sha256sum .env compose.yaml");
+    await host.must("weft observe on");
+    onTestFinished(async () => void (await host.must("weft observe off")));
+    await shop.must(`weft project data && weft project data --env-from web.env && ${CONVERT}`);
+    expect([await shop.driver(), await shop.kept()]).toEqual(["weft", kept]);
+    await shop.must("sed s/:compose.override.yaml// .env | cmp - web.env");
+    await expect.poll(async () => (await shop.type("weft policy suggest latin")).code, SOON).toBe(0);
+    await shop.must("cp compose.override.yaml converted && weft policy suggest latin --write");
+    await shop.must("weft project apply --yes --network latin_default && docker inspect latin-web-1 | grep weft.egress");
+    await shop.must(`mv converted compose.override.yaml && ${UNDO}`);
+    expect(await shop.must("sha256sum .env compose.yaml")).toBe(found);
+  });
+
   it("leaves Compose nothing to change, and applies settings that wait in the files", async () => {
     // Docker would give the new network this one's subnet, or else the next.
     await host.must("docker network create gap");

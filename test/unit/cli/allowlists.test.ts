@@ -554,6 +554,12 @@ describe("suggest --write", () => {
       const { code, stderr } = await weft("check shop -f -", `${MAIN}\n---\nservices: { app: { labels: ${labels} } }`);
       expect([code, stderr]).toEqual([2, expect.stringContaining("no service or network has weft.egress")]);
     });
+
+    it("doesn't let `check` count an item of a list that a later file resets", async () => {
+      const files = ["[weft.egress=none]", "{ weft.egress: !reset null }"].map((labels) => `services: { app: { labels: ${labels} } }`);
+      const { code, stderr } = await weft("check shop -f -", files.join("\n---\n"));
+      expect([code, stderr]).toEqual([2, expect.stringContaining("no service or network has weft.egress")]);
+    });
   });
 
   describe("for a project that runs with other files than the default ones", () => {

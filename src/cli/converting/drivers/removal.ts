@@ -11,6 +11,7 @@ import { reverted } from "../../compose/editing/splices.ts";
 import { withoutEntry } from "../../compose/file-list.ts";
 import { isSamePath, readAnyText, readText } from "../../compose/files.ts";
 import type { Invocation } from "../../compose/invocation.ts";
+import { scheduledJobs } from "../../compose/profiles.ts";
 import { PLACEHOLDER } from "../../compose/targets.ts";
 import { documentsOf } from "../../compose/without-compose.ts";
 import { type FileEdits, hashOf } from "./edits.ts";
@@ -75,7 +76,8 @@ export function withoutDrivers(removal: Removal, paths: readonly string[], keptD
   const listed = files.find(
     (path) => texts[path] === PLACEHOLDER && removal.edits.some((one) => one.isListed && isSamePath(one.path, path)),
   );
-  if (listed === undefined || typeof chosenBy === "string") return { files, texts };
+  // A job may have been registered with this list of files, see targets.ts.
+  if (listed === undefined || typeof chosenBy === "string" || scheduledJobs(removal.config).length > 0) return { files, texts };
   texts[chosenBy.envFile!] = withoutEntry(readAnyText(chosenBy.envFile!)!, chosenBy, folder, listed);
   return { files: files.filter((path) => path !== listed), texts };
 }

@@ -96,6 +96,14 @@ describe("in a git checkout", () => {
   });
 });
 
+it("adds no file to a project with a scheduled job", async () => {
+  const facts = { scheduledJob: "backup" };
+  expect(await choices(track(started("compose.yaml", MAIN), "compose.yaml"), facts)).toBe("compose.yaml?");
+  expect(await choices(started("compose.yaml", { ...MAIN, ".env": "COMPOSE_FILE=compose.yaml" }), facts)).toBe("compose.yaml");
+  const both = started("compose.yaml,compose.override.yml", { ...MAIN, "compose.override.yml": "" });
+  expect(await choices(both, facts)).toBe("compose.yaml compose.override.yml");
+});
+
 it.each([
   ["COMPOSE_FILE=a.yml@", ":"],
   ['\ufeffexport COMPOSE_FILE = "a.yml:my b.yml@" # both\r\nX=1', ":"],
