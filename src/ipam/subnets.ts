@@ -73,15 +73,8 @@ export function takenPrefixes({ networks, host, joinsHost }: SubnetPlan): Taken[
 /** What else the host can reach, in the order in which it is ignored. The wider a prefix is, the less likely its addresses are in use. */
 function yielding({ host, joinsHost }: SubnetPlan): ReservedPrefix[][] {
   const order = ["routed", "diverted", ...(joinsHost ? [] : ["attached"]), "used"];
-  const groups = new Map<number, ReservedPrefix[]>();
-  for (const reserved of [...host, ...host.flatMap(surroundings)]) {
-    const place = order.indexOf(reserved.claim);
-    if (place < 0) continue;
-    const key = place * 1000 + reserved.prefix.length;
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [reserved]);
-    else group.push(reserved);
-  }
+  const claimed = [...host, ...host.flatMap(surroundings)].filter(({ claim }) => order.includes(claim));
+  const groups = Map.groupBy(claimed, ({ claim, prefix }) => order.indexOf(claim) * 1000 + prefix.length);
   return [...groups.entries()].sort(([a], [b]) => a - b).map(([, group]) => group);
 }
 

@@ -137,11 +137,7 @@ export class ServiceRules {
   }
 
   #balanced({ services, slices, pods, namespaces }: KubernetesObjects): Balanced[] {
-    const ofService = new Map<string, SliceObject[]>();
-    for (const slice of slices.values()) {
-      const key = `${slice.namespace}/${slice.service}`;
-      ofService.set(key, [...(ofService.get(key) ?? []), slice]);
-    }
+    const ofService = Map.groupBy(slices.values(), (slice) => `${slice.namespace}/${slice.service}`);
     const next = new Map<string, { readonly from: readonly unknown[]; readonly service: Balanced }>();
     for (const [key, service] of services) {
       const own = ofService.get(key) ?? [];

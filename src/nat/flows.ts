@@ -66,13 +66,8 @@ function misled({ family, protocol, hostAddress, hostPort, count, target }: Publ
 function unaccounted(plan: NatPlan): FlowFilter[] {
   const { networks, publications } = plan;
   const proxied = ofDockerProxy(plan);
-  const byNetwork = new Map<string, Publication[]>();
-  for (const publication of without(publications.filter(translates).flatMap(byAddress), [])) {
-    const key = `${publication.interfaceName} ${publication.family}`;
-    const others = byNetwork.get(key);
-    if (others === undefined) byNetwork.set(key, [publication]);
-    else others.push(publication);
-  }
+  const translated = without(publications.filter(translates).flatMap(byAddress), []);
+  const byNetwork = Map.groupBy(translated, ({ interfaceName, family }) => `${interfaceName} ${family}`);
   return networks.flatMap(({ interfaceName, ipv4, ipv6 }) =>
     ([4, 6] as const).flatMap((family): FlowFilter[] => {
       const subnet = (family === 4 ? ipv4 : ipv6)?.subnet;
@@ -110,19 +105,8 @@ const leadOf = ({ protocol, hostAddress, hostPort, target, targetPort }: Publica
 
 /** The ports in `all` that aren't in `others`. Neighbouring ports with the same destination are joined. */
 function without(all: readonly Publication[], others: readonly Publication[]): Publication[] {
-  const taken = byLead(others);
-  return [...byLead(all)].flatMap(([lead, publications]) => cut(joined(publications), joined(taken.get(lead) ?? [])));
-}
-
-function byLead(publications: readonly Publication[]): Map<string, Publication[]> {
-  const leads = new Map<string, Publication[]>();
-  for (const publication of publications) {
-    const lead = leadOf(publication);
-    const others = leads.get(lead);
-    if (others === undefined) leads.set(lead, [publication]);
-    else others.push(publication);
-  }
-  return leads;
+  const taken = Map.groupBy(others, leadOf);
+  return [...Map.groupBy(all, leadOf)].flatMap(([lead, publications]) => cut(joined(publications), joined(taken.get(lead) ?? [])));
 }
 
 const endOf = ({ hostPort, count }: Publication): number => hostPort + count;

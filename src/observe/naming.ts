@@ -22,13 +22,8 @@ const attemptsOf = ({ seen, named }: Attempted): number =>
 
 /** The attempts to one address may have been for any of its new names, whatever their ports. */
 export function nameAttempts(edges: readonly Attempted[], nowMs: number): void {
-  const byAddress = new Map<string, Attempted[]>();
-  for (const edge of edges) {
-    if (edge.seen.isInbound || edge.seen.port === DNS_PORT || attemptsOf(edge) === 0) continue;
-    const key = `${edge.group.id} ${edge.seen.peer}`;
-    if (!byAddress.has(key)) byAddress.set(key, []);
-    byAddress.get(key)!.push(edge);
-  }
+  const attempted = edges.filter((edge) => !edge.seen.isInbound && edge.seen.port !== DNS_PORT && attemptsOf(edge) !== 0);
+  const byAddress = Map.groupBy(attempted, ({ group, seen }) => `${group.id} ${seen.peer}`);
   for (const same of byAddress.values()) {
     const { group, seen } = same[0]!;
     const attempts = same.reduce((sum, edge) => sum + attemptsOf(edge), 0);

@@ -71,11 +71,7 @@ export function membersElsewhere(
   service: Id,
 ): MemberElsewhere[] {
   const { cluster } = context;
-  const bySandbox = new Map<string, EndpointRow[]>();
-  for (const row of cluster?.membersOf(service) ?? []) {
-    const key = sandboxOf(row);
-    bySandbox.set(key, [...(bySandbox.get(key) ?? []), row]);
-  }
+  const bySandbox = Map.groupBy(cluster?.membersOf(service) ?? [], sandboxOf);
   if (cluster === undefined || bySandbox.size === 0) return [];
   const isAway = awayOn(context);
   return Array.from(bySandbox.values(), (rows) => {

@@ -126,13 +126,10 @@ function rowsWithName(cluster: Cluster, networkId: Id, name: string): readonly E
     known = { generation: cluster.generation, names: new Map() };
     namesByRows.set(cluster, known);
   }
-  let names = known.names.get(networkId);
-  if (names === undefined) {
-    names = new Map();
-    for (const row of cluster.endpointsOf(networkId))
-      if (cluster.node(row.node) && !row.hasEnded) names.set(row.name, [...(names.get(row.name) ?? []), row]);
-    known.names.set(networkId, names);
-  }
+  const names = known.names.getOrInsertComputed(networkId, () => {
+    const live = cluster.endpointsOf(networkId).filter((row) => cluster.node(row.node) && !row.hasEnded);
+    return Map.groupBy(live, (row) => row.name);
+  });
   return names.get(name) ?? [];
 }
 

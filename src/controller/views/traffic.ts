@@ -22,15 +22,8 @@ export type Figures = ReadonlyMap<string, readonly BackendEntry[]>;
 const placeKey = (domain: string, address: string): string => `${domain} ${address}`;
 
 export async function readFigures({ datapath }: Pick<ViewContext, "datapath">): Promise<Figures> {
-  const figures = new Map<string, BackendEntry[]>();
-  for (const entry of await datapath.dumpBackends()) {
-    // Connections through a cluster's published ports arrive at the member's default route, in a different domain from their VIP.
-    const key = placeKey(entry.memberDomain ?? entry.domain, entry.address);
-    const others = figures.get(key);
-    if (others === undefined) figures.set(key, [entry]);
-    else others.push(entry);
-  }
-  return figures;
+  // Connections through a cluster's published ports arrive at the member's default route, in a different domain from their VIP.
+  return Map.groupBy(await datapath.dumpBackends(), (entry) => placeKey(entry.memberDomain ?? entry.domain, entry.address));
 }
 
 /** For a sandbox on this host. */

@@ -52,9 +52,8 @@ export const foreignPorts = (endpoints: readonly Pick<StoredEndpoint, "bound" | 
 /** Without its userland proxy, Docker binds no IPv6 ports for a bridge without IPv6, such as docker_gwbridge. */
 function missingIpv6(bound: readonly PublishedPort[], requested: readonly PortBinding[]): PublishedPort[] {
   if (bound.some(({ hostAddress }) => isIpv6(hostAddress!))) return [];
-  const unbound = new Map<string, PortBinding[]>();
-  for (const one of requested.filter(({ HostIP }) => !HostIP))
-    unbound.set(`${one.Proto} ${one.Port}`, [...(unbound.get(`${one.Proto} ${one.Port}`) ?? []), one]);
+  const withoutAddress = requested.filter(({ HostIP }) => !HostIP);
+  const unbound = Map.groupBy(withoutAddress, ({ Proto, Port }) => `${Proto} ${Port}`);
   const isForAll = ({ protocol, hostAddress, hostPort, port }: PublishedPort): boolean =>
     hostAddress === "0.0.0.0" && (unbound.get(`${PROTOCOL_NUMBERS[protocol]} ${port}`) ?? []).some((one) => hasHostPort(one, hostPort));
   const twins = bound.filter(isForAll).map((one) => ({ ...one, hostAddress: "::" }));

@@ -48,9 +48,8 @@ export async function composeLayout(context: DockerContext, project: string): Pr
   const used = new Set(own.flatMap(userNetworksOf));
   const isNear = (one: Listed | undefined): boolean =>
     one !== undefined && (projectOf(one) === project || userNetworksOf(one).some((name) => used.has(name)));
-  const replicas = new Map<string, Listed[]>();
-  for (const one of all)
-    if (isNear(one) || isNear(ownerAmong(all, one))) replicas.set(serviceOf(one), [...(replicas.get(serviceOf(one)) ?? []), one]);
+  const near = all.filter((one) => isNear(one) || isNear(ownerAmong(all, one)));
+  const replicas = Map.groupBy(near, serviceOf);
 
   const withData = dataPaths(docker.dockerd, all);
   const services: LayoutService[] = [];
