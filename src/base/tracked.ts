@@ -4,6 +4,7 @@
 //
 // Computations are synchronous, so the one that is running is a variable of this module, and holders need no reference to their readers.
 // Outside of a computation, reading costs one comparison. The controller's plan is built on this (src/controller/plan/owners.ts).
+import { DerivedMap } from "./derived-map.ts";
 
 /** The inputs that the running computation has read. */
 let reading: Set<Input> | null = null;
@@ -116,7 +117,7 @@ export class Tracked<T> {
 }
 
 /** A map. Readers of one key are told about that key, and readers that iterate about every key. Values are compared by identity. */
-export class TrackedMap<K, V> extends Map<K, V> {
+export class TrackedMap<K, V> extends DerivedMap<K, V> {
   readonly #byKey = new KeyedInputs<K>();
   readonly #all = new Input();
 

@@ -73,8 +73,7 @@ function registerList(parent: Command, host: CliRun): void {
       });
       if (session.format !== "table" || session.quiet) return;
       const byProblem = new Map<string, string[]>();
-      for (const row of rows)
-        if (row.Problem !== "" && !isShort(row)) byProblem.set(row.Problem, [...(byProblem.get(row.Problem) ?? []), row.Domain]);
+      for (const row of rows) if (row.Problem !== "" && !isShort(row)) byProblem.getOrInsert(row.Problem, []).push(row.Domain);
       for (const [problem, names] of byProblem) session.print(`\n${problem.includes(names[0]!) ? "" : `${someOf(names)}: `}${problem}\n`);
     },
   }).alias("list");

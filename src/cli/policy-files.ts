@@ -54,8 +54,7 @@ export function policiesIn(files: readonly (readonly [name: string, bytes: Uint8
       const reference = network ?? namespace;
       if (reference === null)
         throw new UsageError(`${name}: ${policy.name} has no namespace: name the network with --network, or add a namespace to the file`);
-      if (!byNetwork.has(reference)) byNetwork.set(reference, []);
-      byNetwork.get(reference)!.push(policyMessage(policy));
+      byNetwork.getOrInsert(reference, []).push(policyMessage(policy));
     }
   }
   if (byNetwork.size === 0) throw new UsageError(`${files.map(([name]) => name).join(" and ")}: no policy found`);

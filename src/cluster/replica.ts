@@ -428,9 +428,7 @@ export class Replica implements RowVersions {
   }
 
   #shared(id: string): string {
-    const known = this.#ids.get(id);
-    if (known === undefined) this.#ids.set(id, id);
-    return known ?? id;
+    return this.#ids.getOrInsert(id, id);
   }
 
   #count(row: EndpointRow, by: number): void {
@@ -484,11 +482,7 @@ function replaceInner<T>(index: Map<Id, Map<string, T>>, owner: Id, key: string,
 }
 
 function inner<T>(index: Map<Id, Map<string, T>>, owner: Id): Map<string, T> {
-  const found = index.get(owner);
-  if (found !== undefined) return found;
-  const created = new Map<string, T>();
-  index.set(owner, created);
-  return created;
+  return index.getOrInsertComputed(owner, () => new Map());
 }
 
 /** Rows arrive within milliseconds, unless the connection broke in between. */

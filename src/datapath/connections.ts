@@ -36,8 +36,7 @@ export async function dumpRemotes({ firstShard, desired }: DatapathState): Promi
     const at = CONNECTION_OWNER - CONNECTION_REMOTE;
     const port = ports.get(ownerText([view.getUint32(at + 4, true), view.getUint32(at, true)]));
     if (port === undefined) continue;
-    const known = remotes.get(port) ?? new Set();
-    remotes.set(port, known.add(addressText(readAddress(view, 0))));
+    remotes.getOrInsert(port, new Set()).add(addressText(readAddress(view, 0)));
   }
   return remotes;
 }

@@ -4,6 +4,7 @@
 // same code and subject, and only their number can change.
 
 import type { Timers } from "../base/clock.ts";
+import { DerivedMap } from "../base/derived-map.ts";
 import { type Job, job } from "../base/jobs.ts";
 import type { Diagnostic } from "./diagnostic.ts";
 import type { Shown } from "./shown.ts";
@@ -14,7 +15,7 @@ const READ_MS = 30_000;
 const PAUSE_MS = 5000;
 
 /** Holds diagnostics that can't be computed from the state, such as a failed step. The code that sets one chooses its key. */
-export class HeldWarnings extends Map<string, Diagnostic> {
+export class HeldWarnings extends DerivedMap<string, Diagnostic> {
   added = (): void => {};
 
   override set(key: string, value: Diagnostic): this {
@@ -64,8 +65,7 @@ export class Monitor {
     const [now, unconfirmed] = [new Map<string, Shown[]>(), new Set<string>()];
     for (const one of all) {
       const key = keyOf(one);
-      if (isAsked || !mayBeTransient(one) || this.#reported.has(key) || this.#unconfirmed.has(key))
-        now.set(key, [...(now.get(key) ?? []), one]);
+      if (isAsked || !mayBeTransient(one) || this.#reported.has(key) || this.#unconfirmed.has(key)) now.getOrInsert(key, []).push(one);
       else unconfirmed.add(key);
     }
     for (const [key, before] of this.#reported) for (const one of surplus(before, now.get(key))) report("clear", one);

@@ -208,8 +208,7 @@ export class Reflector {
     if (network === undefined && kind !== "held") send(datagram, addressRange(sender) === "linkLocal" ? null : formatAddress(sender));
     const sandbox = network?.sandboxes.find((one) => isAdvertised(one) && owns(one, sender));
     if (sandbox === undefined || (kind === "answer" && !this.#allows(`answers of ${sandbox.mac}`, ANSWERS_PER_SANDBOX))) return;
-    const instances: Translation["instances"] = this.#instances.get(sandbox.mac) ?? new Map();
-    this.#instances.set(sandbox.mac, instances);
+    const instances = this.#instances.getOrInsert(sandbox.mac, new Map());
     const hold: Translation["hold"] = (held, question) => {
       this.#send(ear, question, null);
       setTimeout(() => this.#announce(held, from, passage, send, "held"), HOLD_MS).unref();

@@ -135,12 +135,9 @@ export class Resolvers {
 
   #zoneOf(network: NetworkRecord): Zone {
     const records = this.#current();
-    let zone = this.#zones.get(network.id);
-    if (zone === undefined) {
-      zone = networkNames(network, records.members(network.id), records.services?.(network.id));
-      this.#zones.set(network.id, zone);
-    }
-    return zone;
+    return this.#zones.getOrInsertComputed(network.id, () =>
+      networkNames(network, records.members(network.id), records.services?.(network.id)),
+    );
   }
 
   /** Null: the sandbox isn't a container of a Compose project. */
@@ -230,7 +227,7 @@ export class Resolvers {
     if (!this.#current().hasOlderRules?.(id)) return { ...view, networks: strict, isReserved, project };
     const onFound = (name: string): void => {
       if (project.unqualified(name) === name || findHosts(strict, name) !== null) return;
-      this.#foreignNames.set(id, (this.#foreignNames.get(id) ?? new Set<string>()).add(name));
+      this.#foreignNames.getOrInsert(id, new Set()).add(name);
     };
     return { ...view, networks: withProject(view.networks, ofProject, project, true), isReserved: isKept, onFound, project };
   }

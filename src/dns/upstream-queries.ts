@@ -59,13 +59,11 @@ export class UpstreamQueries {
 
   /** Runs `work`, unless work with the same key is in progress; then both callers get that result. */
   shared<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const running = this.#inFlight.get(key) as Promise<T> | undefined;
-    if (running !== undefined) return running;
-    const started = Promise.resolve()
-      .then(work)
-      .finally(() => this.#inFlight.delete(key));
-    this.#inFlight.set(key, started);
-    return started;
+    const start = (): Promise<T> =>
+      Promise.resolve()
+        .then(work)
+        .finally(() => this.#inFlight.delete(key));
+    return this.#inFlight.getOrInsertComputed(key, start) as Promise<T>;
   }
 
   /** Returns the first definite answer, which may be "no such name", or null if no server has one. */

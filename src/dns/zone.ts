@@ -139,9 +139,7 @@ export function networkNames(
     };
     if (distance > 0 || hasEnded) places.set(host, { distance, hasEnded });
     for (const name of new Set([...memberNames(member), ...taskNames(member)].map((one) => one.toLowerCase()))) {
-      const others = hosts.get(name);
-      if (others === undefined) hosts.set(name, [host]);
-      else others.push(host);
+      hosts.getOrInsert(name, []).push(host);
     }
     for (const address of [host.ipv4, host.ipv6]) if (address !== null) addresses.set(addressKey(address), host);
     bySandbox.set(key, { host, member });

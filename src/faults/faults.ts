@@ -83,8 +83,7 @@ function remotesOf(
   const note = (fault: string, { network, name, sends, receives }: Side, domain: string, address: string, isReceiver: boolean): void => {
     if (!near.has(network)) return;
     const key = `${domain} ${address} ${isReceiver}`;
-    const one = found.get(key) ?? { domain, address, isReceiver, sends: [], receives: [], name: numberOf(name) };
-    found.set(key, one);
+    const one = found.getOrInsertComputed(key, () => ({ domain, address, isReceiver, sends: [], receives: [], name: numberOf(name) }));
     if (sends) one.sends.push(fault);
     if (receives) one.receives.push(fault);
   };

@@ -100,7 +100,7 @@ export function spelled<Request extends Ends>(request: Request, all: readonly Pl
 /** Returns a function that reports whether a sandbox can exchange packets with one of these, other than itself. */
 export function talksTo(all: readonly PlacedStation[]): (one: PlacedStation) => boolean {
   const names = new Map<string, Set<string>>();
-  for (const one of all) names.set(one.network, (names.get(one.network) ?? new Set()).add(nameOf(one)));
+  for (const one of all) names.getOrInsert(one.network, new Set()).add(nameOf(one));
   return (one) => {
     const there = names.get(one.network);
     return there !== undefined && (there.size > 1 || !there.has(nameOf(one)));
@@ -120,7 +120,7 @@ export function hitsOf({ from, to }: Ends, inside: readonly PlacedStation[]): Hi
   const remote = [...both].flatMap((one) => (one.elsewhere === undefined ? [] : { ...sideOf(one), place: one.elsewhere }));
   const outside = [...both].flatMap((one) => (one.outside === undefined ? [] : { ...sideOf(one), place: one.outside }));
   const hosts = new Map<string, Set<string>>();
-  for (const { name, place } of remote) hosts.set(name, (hosts.get(name) ?? new Set()).add(place.host));
+  for (const { name, place } of remote) hosts.getOrInsert(name, new Set()).add(place.host);
   const meeting = [...senders.filter(talksTo(receivers)), ...receivers.filter(talksTo(senders))];
   return {
     ...{ from: namesOf(senders), to: namesOf(receivers), sends: portsOf(senders), receives: portsOf(receivers), remote, outside },

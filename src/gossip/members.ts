@@ -136,9 +136,7 @@ export class Members {
 
   /** Returns a writable state. Only setStanding may change the standing. */
   of(member: GossipMember): Known {
-    const known = this.#known.get(member.number) ?? this.#unheard(member);
-    this.#known.set(member.number, known);
-    return known;
+    return this.#known.getOrInsertComputed(member.number, () => this.#unheard(member));
   }
 
   setStanding(member: GossipMember, { life, refutations, state }: Standing, nowMs: number): void {

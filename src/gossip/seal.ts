@@ -113,15 +113,13 @@ export class Seal {
   #keyOf(sender: number, position: number): Buffer | null {
     const key = this.#keys[(position - this.#position + 1 + POSITIONS) % POSITIONS];
     if (key === undefined) return null;
-    const known = key.bySender.get(sender);
-    if (known !== undefined) return known;
-    // HKDF's second half (RFC 5869 section 2.3) for an output of one block. node:crypto's hkdfSync takes ten times as long, and in large
-    // clusters almost every datagram has another sender.
-    const info = Buffer.from([0, 0, 0, 0, 1]);
-    info.writeUInt32BE(sender);
-    const derived = hmac(key.extracted, info);
-    key.bySender.set(sender, derived);
-    return derived;
+    return key.bySender.getOrInsertComputed(sender, () => {
+      // HKDF's second half (RFC 5869 section 2.3) for an output of one block. node:crypto's hkdfSync takes ten times as long, and in large
+      // clusters almost every datagram has another sender.
+      const info = Buffer.from([0, 0, 0, 0, 1]);
+      info.writeUInt32BE(sender);
+      return hmac(key.extracted, info);
+    });
   }
 }
 

@@ -133,8 +133,7 @@ export class ServiceRows {
   }
 
   #tally(key: string): Tally {
-    if (!this.#tallies.has(key)) this.#tallies.set(key, { key, count: 0 });
-    return this.#tallies.get(key)!;
+    return this.#tallies.getOrInsert(key, { key, count: 0 });
   }
 
   #count({ onPort, alikeOnPort, groupOnPort, portsInRange }: Counted, step: 1 | -1): void {

@@ -29,8 +29,7 @@ export class FailureLog {
   }
 
   async repeat(peer: Peer, what: "renew" | "tick"): Promise<void> {
-    const logged = this.#logged.get(peer) ?? new Map<string, string>();
-    this.#logged.set(peer, logged);
+    const logged = this.#logged.getOrInsert(peer, new Map());
     try {
       await peer[what]();
       logged.delete(what);

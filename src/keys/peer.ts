@@ -77,11 +77,7 @@ export class BuiltAssociations {
 
   /** Returns the association with this id, and builds it if there is none. */
   ensure(id: string, build: () => AssociationDeclaration): AssociationDeclaration {
-    let entry = this.#entries.get(id);
-    if (entry === undefined) {
-      entry = { association: build(), sinceMs: this.#clock.monotonicMs() };
-      this.#entries.set(id, entry);
-    }
+    const entry = this.#entries.getOrInsertComputed(id, () => ({ association: build(), sinceMs: this.#clock.monotonicMs() }));
     return entry.association;
   }
 

@@ -91,7 +91,7 @@ export class AddressClaims {
     const outside = claims.filter((one) => !mayCount(one));
     const taken = overlapping(claims.filter(mayCount));
     const refused = new Map<NodeObject, string[]>();
-    for (const { node, text } of [...outside, ...taken]) refused.set(node, [...(refused.get(node) ?? []), text]);
+    for (const { node, text } of [...outside, ...taken]) refused.getOrInsert(node, []).push(text);
     const forgers = withOthersMac(given);
     const nodes = given.map((node): [string, NodeObject] => {
       const without = refused.get(node) ?? [];

@@ -70,8 +70,8 @@ export class PortNumbers {
     const known = new Map<string, Map<string, Set<string>>>();
     for (const pod of this.#stations()) {
       for (const [key, value] of labelsOnce(pod)) {
-        const values = known.get(key) ?? new Map<string, Set<string>>();
-        known.set(key, values.set(value, (values.get(value) ?? new Set()).add(pod.namespace)));
+        const values = known.getOrInsert(key, new Map());
+        values.getOrInsert(value, new Set()).add(pod.namespace);
       }
     }
     return known;

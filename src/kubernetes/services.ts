@@ -124,8 +124,7 @@ export class ServiceRules {
   /** Each address of load balancers as a service. Several services can share one, with different ports. */
   #balancers(services: readonly Balanced[]): Balanced[] {
     const sharing = new Map<string, Balanced[]>();
-    for (const service of services)
-      for (const address of service.balancers) sharing.set(address, [...(sharing.get(address) ?? []), service]);
+    for (const service of services) for (const address of service.balancers) sharing.getOrInsert(address, []).push(service);
     this.#shared = new Map(
       Array.from(sharing, ([address, from]) => {
         const known = this.#shared.get(address);

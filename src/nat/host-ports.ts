@@ -261,9 +261,7 @@ export class HostPorts {
     const key = keyOf(wish);
     this.#unsettled.add(key);
     this.#held.set(key, { port: wish, handle });
-    const others = this.#byNumber.get(hostPort);
-    if (others === undefined) this.#byNumber.set(hostPort, new Set([key]));
-    else others.add(key);
+    this.#byNumber.getOrInsert(hostPort, new Set()).add(key);
   }
 
   #release(key: string, { handle, port: { hostPort } }: Held): void {

@@ -165,11 +165,10 @@ function portMatches(publications: readonly Publication[]): string[] {
     const address = ["0.0.0.0", "::"].includes(hostAddress) ? "" : ` --ctorigdst ${hostAddress}`;
     const tracked = translates(one) ? `--ctstate DNAT${address}` : `--ctorigdst ${target}`;
     const match = `-o ${interfaceName} -m conntrack ${tracked} --ctproto ${PROTOCOL_NUMBERS[protocol]}`;
-    const all = runs.get(match) ?? [];
+    const all = runs.getOrInsert(match, []);
     const [first, last, before] = [firstOf(one), firstOf(one) + count - 1, all.at(-1)];
     if (before !== undefined && first <= before.last + 1) before.last = Math.max(before.last, last);
     else all.push({ first, last });
-    runs.set(match, all);
   }
   return [...runs].flatMap(([match, all]) =>
     all.map(({ first, last }) => `${match} --ctorigdstport ${first}${last > first ? `:${last}` : ""}`),

@@ -55,9 +55,7 @@ const parsed = new WeakMap<FilterChain, readonly Rule[]>();
 /** The rules of a chain, or none if it doesn't exist. */
 export function rulesIn(chain: FilterChain | undefined): readonly Rule[] {
   if (chain === undefined) return [];
-  const rules = parsed.get(chain) ?? chain.rules.map(parseRule);
-  parsed.set(chain, rules);
-  return rules;
+  return parsed.getOrInsertComputed(chain, () => chain.rules.map(parseRule));
 }
 
 /** Reports whether the rule drops or rejects every packet. */

@@ -303,11 +303,10 @@ function opened(publications: readonly Publication[]): string[] {
   for (const { target, protocol, targetPort, count } of untranslated) {
     const place = `${target} . ${PROTOCOL_NUMBERS[protocol]}`;
     const last = targetPort + count - 1;
-    const all = runs.get(place) ?? [];
+    const all = runs.getOrInsert(place, []);
     const before = all.at(-1);
     if (before !== undefined && targetPort <= before.last) before.last = Math.max(before.last, last);
     else all.push({ first: targetPort, last });
-    runs.set(place, all);
   }
   return [...runs].flatMap(([place, all]) => all.map(({ first, last }) => `${place} . ${ports(first, last - first + 1)}`));
 }

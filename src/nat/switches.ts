@@ -11,8 +11,7 @@ const folders = new Map<string, number>();
 /** The path of a switch below its family's open folder. Throws if the kernel lacks the family. */
 function pathOf(name: string): string {
   const [family = "", ...rest] = name.split("/");
-  const folder = folders.get(family) ?? openSync(`/proc/sys/net/${family}`, constants.O_RDONLY | constants.O_DIRECTORY);
-  folders.set(family, folder);
+  const folder = folders.getOrInsertComputed(family, () => openSync(`/proc/sys/net/${family}`, constants.O_RDONLY | constants.O_DIRECTORY));
   return `/proc/self/fd/${folder}/${rest.join("/")}`;
 }
 

@@ -41,9 +41,7 @@ export function prefixSet(name: string, type: string, elements: readonly (readon
   const prefixes = new Map<string, string[]>();
   for (const [prefix, ...others] of elements) {
     const rest = others.map((one) => ` . ${one}`).join("");
-    const own = prefixes.get(rest);
-    if (own === undefined) prefixes.set(rest, [prefix]);
-    else own.push(prefix);
+    prefixes.getOrInsert(rest, []).push(prefix);
   }
   const all = [...prefixes].flatMap(([rest, own]) => outermost(own).map((prefix) => prefix + rest));
   return collection("set", name, type, all, true);

@@ -7,12 +7,10 @@ const pending = new Map<string, Promise<string[]>>();
 
 /** Returns the name's addresses in canonical form. Empty: it has none, or no name server answers. */
 export function resolveName(name: string): Promise<string[]> {
-  const found =
-    pending.get(name) ??
+  return pending.getOrInsertComputed(name, () =>
     lookup(name, { all: true })
       .then((all) => [...new Set(all.map(({ address }) => canonicalAddress(address)))])
       .catch(() => [])
-      .finally(() => pending.delete(name));
-  pending.set(name, found);
-  return found;
+      .finally(() => pending.delete(name)),
+  );
 }

@@ -51,8 +51,7 @@ export class StationReader {
       if (socket !== null) await this.#native.closeRequests(socket);
     }
     for (const [id, subject] of subjects) {
-      const watch = this.#watches.get(id) ?? { subject, socket: null, isStale: true, station: { macs: [], addresses: [] } };
-      this.#watches.set(id, watch);
+      const watch = this.#watches.getOrInsert(id, { subject, socket: null, isStale: true, station: { macs: [], addresses: [] } });
       if (!watch.isStale) continue;
       // The namespace may go at any step.
       await this.#refresh(watch, wanted.get(id)!).catch(() => {

@@ -178,8 +178,7 @@ export class EngineSource implements Source {
     const [isPrivate, port] = [peer === "" && !isPublic(other), peer === "" && !isInbound ? 0 : server.port];
     const key = `${isInbound} ${peer || isPrivate} ${protocol} ${port}`;
     const place = { cgroup: run.id, isInbound, local: own.address, localPort: own.port, peer, isPrivate, protocol, port };
-    const edge = run.edges.get(key) ?? { ...place, sentBytes: 0, receivedBytes: 0, attempts: 0, connections: 0, resets: 0 };
-    run.edges.set(key, edge);
+    const edge = run.edges.getOrInsert(key, { ...place, sentBytes: 0, receivedBytes: 0, attempts: 0, connections: 0, resets: 0 });
     edge[isInbound ? "receivedBytes" : "sentBytes"] += now.clientBytes - (before?.clientBytes ?? 0);
     edge[isInbound ? "sentBytes" : "receivedBytes"] += now.serverBytes - (before?.serverBytes ?? 0);
     if (before === undefined && protocol === TCP && !isInbound && !now.isOlder) edge.attempts++;

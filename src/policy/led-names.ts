@@ -28,8 +28,7 @@ export class LedNames {
   /** `from`: the allowed name. */
   note(sandbox: string, from: string, led: readonly Led[]): void {
     if (led.length === 0) return;
-    const known = this.#sandboxes.get(sandbox) ?? new Map();
-    this.#sandboxes.set(sandbox, known);
+    const known = this.#sandboxes.getOrInsert(sandbox, new Map());
     const nowMs = Date.parse(this.#clock.nowIso());
     for (const { name, ttlS } of led) {
       const untilMs = nowMs + Math.min(Math.max(ttlS, KEPT_MIN_S), KEPT_MAX_S) * 1000;

@@ -80,9 +80,7 @@ export class NameChecks {
       checks.set(key, check);
       // A time that seems far in the future is from before the host's clock was set back.
       if (check.nextMs > nowMs && check.nextMs <= nowMs + KEPT_MS) continue;
-      const ofSandbox = due.get(sandbox) ?? [];
-      due.set(sandbox, ofSandbox);
-      ofSandbox.push({ sandbox, name, family, isAgain: check.count > 0 });
+      due.getOrInsert(sandbox, []).push({ sandbox, name, family, isAgain: check.count > 0 });
     }
     this.#checks = checks;
     const lists = [...due.values()];

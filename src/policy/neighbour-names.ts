@@ -11,8 +11,7 @@ export class NeighbourNames {
 
   /** Reports whether the name is new. Only then is `synonyms` called. */
   note(sandbox: Id, name: string, synonyms: () => readonly string[]): boolean {
-    const names = this.#sandboxes.get(sandbox) ?? new Map<string, readonly string[]>();
-    this.#sandboxes.set(sandbox, names);
+    const names = this.#sandboxes.getOrInsert(sandbox, new Map());
     const known = names.get(name);
     names.delete(name);
     names.set(name, known ?? synonyms());

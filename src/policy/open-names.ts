@@ -148,11 +148,7 @@ export class OpenNames {
   }
 
   #put(one: OpenAddress): void {
-    let all = this.#sandboxes.get(one.sandbox);
-    if (all === undefined) {
-      all = new Map();
-      this.#sandboxes.set(one.sandbox, all);
-    }
+    const all = this.#sandboxes.getOrInsert(one.sandbox, new Map());
     this.#count -= all.size;
     all.delete(keyOf(one));
     if (isOpen(one) || one.leftMs !== undefined) all.set(keyOf(one), one);

@@ -38,10 +38,7 @@ export class Selection<T> {
   }
 
   #indexesOf(key: string, value: string): Indexes {
-    const byValue = this.#byLabel.get(key) ?? new Map<string, Indexes>();
-    this.#byLabel.set(key, byValue);
-    const indexes = byValue.get(value) ?? [];
-    byValue.set(value, indexes);
-    return indexes;
+    const byValue = this.#byLabel.getOrInsert(key, new Map());
+    return byValue.getOrInsert(value, []);
   }
 }

@@ -41,7 +41,7 @@ const groupUsers = memo((policies: Policies, network: string): Users => {
     for (const peer of [...(policy.ingress ?? []), ...(policy.egress ?? [])].flatMap((rule) => rule.peers)) {
       if (peer.kind !== "sandboxes") continue;
       const id = groupOf(network, peer);
-      users.set(id, (users.get(id) ?? new Set()).add(namespace));
+      users.getOrInsert(id, new Set()).add(namespace);
     }
   }
   return users;
@@ -51,10 +51,9 @@ const groupUsers = memo((policies: Policies, network: string): Users => {
 export function needsOf(network: string, policies: Policies, declared: Declaration, own: Iterable<Station>): Need[] {
   const needs = new Map<string, Need>();
   const add = (namespace: string, groups: number, rules: number): void => {
-    const need = needs.get(namespace) ?? { namespace, groups: 0, rules: 0 };
+    const need = needs.getOrInsert(namespace, { namespace, groups: 0, rules: 0 });
     need.groups += groups;
     need.rules += rules;
-    needs.set(namespace, need);
   };
   const members = new Map<string, number>();
   for (const { group = "" } of declared.rules ?? []) members.set(group, (members.get(group) ?? 0) + 1);

@@ -260,7 +260,7 @@ class Planner {
         added.set(domainText(domain), domain);
         this.#promised.set(domainText(domain), { name, ask });
         const from = this.#holderOf(live, domain, ask);
-        if (from !== undefined && !isAmong(takes.get(from) ?? [], domain)) takes.set(from, [...(takes.get(from) ?? []), domain]);
+        if (from !== undefined && !isAmong(takes.get(from) ?? [], domain)) takes.getOrInsert(from, []).push(domain);
       }
       if (!isOwn || !isNewest(ask)) continue;
       // A domain's options only change when its label does, so what a user has set by hand stays.

@@ -314,8 +314,7 @@ const parsed = new WeakMap<object, unknown>();
 /** Throws an error that names the invalid field. */
 export function readRecord<K extends RecordKind>(kind: K, value: unknown): RecordOf<K> {
   const key = typeof value === "object" && value !== null ? value : {};
-  const record = parsed.get(key) ?? readBy(SCHEMAS[kind] as unknown as z.ZodType<RecordOf<K>>, value);
-  parsed.set(key, record);
+  const record = parsed.getOrInsertComputed(key, () => readBy(SCHEMAS[kind] as unknown as z.ZodType<RecordOf<K>>, value));
   return record as RecordOf<K>;
 }
 

@@ -191,8 +191,7 @@ export class IdleMembers {
     const { sandbox, settings, isShared } = member;
     const { id, asleep } = sandbox;
     const nowMs = clock.monotonicMs();
-    const times = this.#times.get(id) ?? { activeMs: nowMs, pendingSinceMs: null };
-    this.#times.set(id, times);
+    const times = this.#times.getOrInsert(id, { activeMs: nowMs, pendingSinceMs: null });
     const state = controller.state(sandbox);
     if (asleep !== undefined && (asleep.wokenBy !== undefined || settings === null)) void controller.wake(id, { by: NO_CLIENT, ports: [] });
     if (times.pendingSinceMs !== null) {

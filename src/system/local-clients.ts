@@ -11,8 +11,7 @@ const reads = new Map<List, { current: Promise<unknown>; next?: Promise<string> 
 
 /** Returns the list as it is after this call. The kernel walks all its connections for that, so simultaneous callers share a read. */
 function read(list: List): Promise<string> {
-  const state = reads.get(list) ?? { current: Promise.resolve() };
-  reads.set(list, state);
+  const state = reads.getOrInsertComputed(list, () => ({ current: Promise.resolve() }));
   state.next ??= state.current.then(() => {
     const text = readFile(`/proc/self/net/${list}`, "latin1");
     reads.set(list, { current: text.catch(() => {}) });

@@ -141,6 +141,5 @@ const served = new WeakMap<NetServer, Served>();
 
 /** Closing the server closes its listeners, and closing the last listener closes the server. */
 export function serve(listener: Server, server: NetServer): void {
-  if (!served.has(server)) served.set(server, new Served(server));
-  served.get(server)!.add(listener);
+  served.getOrInsertComputed(server, () => new Served(server)).add(listener);
 }

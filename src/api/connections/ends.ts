@@ -161,12 +161,7 @@ export class Ends {
 
   #end(view: EndView): NumberedEnd {
     const key = mapKeyOf(view);
-    let end = this.#byKey.get(key);
-    if (end === undefined) {
-      end = { number: this.#next++, view, uses: 0, isKnown: false, isTold: false };
-      this.#byKey.set(key, end);
-    }
-    return end;
+    return this.#byKey.getOrInsertComputed(key, () => ({ number: this.#next++, view, uses: 0, isKnown: false, isTold: false }));
   }
 }
 

@@ -154,8 +154,7 @@ export class Merger {
     for (const one of news.connections) this.#takeConnection(feed, one);
     for (const drop of news.drops) {
       const [from, to] = [feed.ends.get(drop.from), feed.ends.get(drop.to)];
-      const number = feed.drops.get(drop.number) ?? ++this.#numbers;
-      feed.drops.set(drop.number, number);
+      const number = feed.drops.getOrInsertComputed(drop.number, () => ++this.#numbers);
       const lastAt = shifted(drop.lastAt, feed);
       this.#changedDrops.set(number, { ...drop, number, from: from?.number ?? 0, to: to?.number ?? 0, lastAt });
     }

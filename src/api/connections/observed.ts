@@ -121,8 +121,7 @@ export class ObservedReporter {
 
   #end(view: EndView): ToldEnd {
     const key = `${view.network?.id} ${view.address} ${view.id || view.name}`;
-    const end = this.#ends.get(key) ?? { number: FIRST_END + this.#numbers++, reading: 0, text: "" };
-    this.#ends.set(key, end);
+    const end = this.#ends.getOrInsertComputed(key, () => ({ number: FIRST_END + this.#numbers++, reading: 0, text: "" }));
     end.reading = this.#reading;
     const text = `${view.kind} ${view.name}`;
     if (text !== end.text) this.#news.ends.push({ ...endMessage({ number: end.number, view }), observed: true });

@@ -48,8 +48,7 @@ export class RefusedNames {
 
   add({ sandbox, name, by }: RefusedLookup): void {
     if (refusedName(name) === null) return;
-    const names = this.#refused.get(sandbox) ?? new Map<string, Refused>();
-    this.#refused.set(sandbox, names);
+    const names = this.#refused.getOrInsert(sandbox, new Map());
     const key = name.toLowerCase();
     if (!names.has(key) && names.size < SANDBOX_NAMES_MAX)
       names.set(key, { number: this.#next++, views: this.#viewsOf(sandbox), rule: by, count: 0, toldCount: 0, lastMs: 0 });

@@ -175,11 +175,10 @@ class Reporter {
     if (one.serverBytes > 0 || one.isOlder) return null;
     const progress = `${diagnosePackets(one)?.cause} ${one.serverPackets > 0}`;
     const key = `${client.number} ${server.number} ${service?.number} ${one.protocol} ${one.server.port} ${progress}`;
-    if (!this.#diagnoses.has(key)) {
+    return this.#diagnoses.getOrInsertComputed(key, () => {
       const call = callOf(client, service ?? server, one.protocol, one.server.port);
-      this.#diagnoses.set(key, this.#controller.networks.diagnoseCounted(call, service && partyOf(server), one));
-    }
-    return this.#diagnoses.get(key)!;
+      return this.#controller.networks.diagnoseCounted(call, service && partyOf(server), one);
+    });
   }
 
   #begin(one: WatchedConnection): Live | null {
@@ -229,9 +228,7 @@ class Reporter {
   #judge(client: EndView, server: EndView, called: string, protocol: number, port: number): Verdict {
     if (client.judged === undefined && server.judged === undefined) return ALLOWED;
     const key = `${client.network?.id} ${client.address} ${called} ${server.address} ${protocol} ${port}`;
-    const verdict = this.#verdicts.get(key) ?? this.#controller.policies.judge({ client, server, called, protocol, port });
-    this.#verdicts.set(key, verdict);
-    return verdict;
+    return this.#verdicts.getOrInsertComputed(key, () => this.#controller.policies.judge({ client, server, called, protocol, port }));
   }
 }
 

@@ -94,8 +94,7 @@ export async function* batchMessages(batch: Batch): AsyncGenerator<FollowRespons
     yield ofPages.get(page)!;
     first += page.length;
   }
-  const messages = shared.get(batch) ?? [];
-  shared.set(batch, messages);
+  const messages = shared.getOrInsert(batch, []);
   for (let index = 0; ; index++) {
     messages[index] ??= messageAt(batch, first + index * ROWS_PER_MESSAGE);
     yield messages[index]!;

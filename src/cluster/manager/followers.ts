@@ -140,14 +140,11 @@ export class Followers {
   }
 
   #changesSince(known: number | null): Since {
-    let since = this.#since.get(known);
-    if (since === undefined) {
+    return this.#since.getOrInsertComputed(known, () => {
       const changes = known === null ? null : this.#ledger.changedSince(known);
       const networks = new Set(changes?.flatMap(({ key }) => (isEndpoint(key) ? networkIn(key) : [])));
-      since = { changes, networks: [...networks], batches: new Map() };
-      this.#since.set(known, since);
-    }
-    return since;
+      return { changes, networks: [...networks], batches: new Map() };
+    });
   }
 }
 

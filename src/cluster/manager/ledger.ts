@@ -328,9 +328,7 @@ export class Ledger {
       if (keys.size === 0) this.#owned.delete(old);
     }
     if (owner === null) return;
-    const keys = this.#owned.get(owner);
-    if (keys === undefined) this.#owned.set(owner, new Set([key]));
-    else keys.add(key);
+    this.#owned.getOrInsert(owner, new Set()).add(key);
   }
 }
 

@@ -61,8 +61,7 @@ export class Sessions {
     const start = starts.at(-1) ?? "";
     if (current?.starts.at(-1) === start) return;
     if (current?.isOpen) {
-      const sinceMs = this.#refusedMs.get(start) ?? nowMs;
-      this.#refusedMs.set(start, sinceMs);
+      const sinceMs = this.#refusedMs.getOrInsert(start, nowMs);
       throw nowMs - sinceMs >= ALIVE_MS ? copied(node.name) : connectedElsewhere(node.name);
     }
     // An original that accepts connections would have answered the clone itself.

@@ -57,7 +57,7 @@ function sandboxesOf(
   for (const { port } of limited.flatMap(([, { limits = [] }]) => limits)) {
     const endpoint = state.endpoints.get(port);
     const sandbox = state.sandboxes.get(endpoint?.sandboxId ?? "");
-    if (endpoint !== undefined && sandbox !== undefined) sandboxes.set(sandbox, [...(sandboxes.get(sandbox) ?? []), endpoint]);
+    if (endpoint !== undefined && sandbox !== undefined) sandboxes.getOrInsert(sandbox, []).push(endpoint);
   }
   return sandboxes;
 }

@@ -11,12 +11,7 @@ type DeclaringContext = RemoteContext & Pick<ApplyContext, "remoteEndpoints" | "
 const places = new WeakMap<VtepDeclaration, RemoteLocation>();
 
 function placeBehind(vtep: VtepDeclaration, networkId: Id): RemoteLocation {
-  let place = places.get(vtep);
-  if (place === undefined) {
-    place = { networkId, vtep: `${vtep.address} ${vtep.port}` };
-    places.set(vtep, place);
-  }
-  return place;
+  return places.getOrInsertComputed(vtep, () => ({ networkId, vtep: `${vtep.address} ${vtep.port}` }));
 }
 
 /** One endpoint that can't be declared mustn't hide the others. */

@@ -36,7 +36,7 @@ export async function neighborsOf(
   for (const [at, { id, address }] of all.entries()) {
     const hop = hops[at];
     const interfaceName = hop?.gateway === null ? names.get(hop.interfaceIndex) : undefined;
-    if (interfaceName !== undefined) found.set(id, [...(found.get(id) ?? []), { address, interfaceName }]);
+    if (interfaceName !== undefined) found.getOrInsert(id, []).push({ address, interfaceName });
   }
   return found;
 }
@@ -48,8 +48,7 @@ export async function applyRoutes(host: Host, present: readonly KernelRoute[], w
   for (const { destination, via, metric } of add) {
     // Routes that refuse packets have no interface, but an interface has to be configured anyway.
     const name = via?.interfaceName ?? LOOPBACK;
-    const routes = byInterface.get(name) ?? [];
-    byInterface.set(name, routes);
+    const routes = byInterface.getOrInsert(name, []);
     if (via?.onlink && isIpv6(via.gateway)) {
       // The kernel refuses an IPv6 gateway if a route through another interface leads to it, which the route that is being replaced may do.
       const toGateway = configOf(`${via.gateway}/128`, { gateway: null, metric });

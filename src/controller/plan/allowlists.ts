@@ -77,9 +77,7 @@ const INGRESS: Direction = {
 };
 
 function allowedBy({ known, read }: Direction, owner: object, words: () => readonly string[]): readonly Allowed[] {
-  const allowed = known.get(owner) ?? read(words());
-  known.set(owner, allowed);
-  return allowed;
+  return known.getOrInsertComputed(owner, () => read(words()));
 }
 
 function ofNetwork(direction: Direction, { options }: NetworkRecord): readonly Allowed[] | null {

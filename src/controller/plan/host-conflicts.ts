@@ -149,11 +149,9 @@ export function isUsedElsewhereOnly({ state }: Pick<PlanContext, "state">, netwo
 
 export function subnetsOf(networks: readonly NetworkRecord[]): TakenSubnet[] {
   const others = networks.filter(({ configOnly, ipamDriver }) => !configOnly && ipamDriver !== NULL_IPAM);
-  return others.flatMap((network) => {
-    const subnets = parsedSubnets.get(network) ?? wholeSubnets(network).map((prefix) => ({ name: network.name, prefix }));
-    parsedSubnets.set(network, subnets);
-    return subnets;
-  });
+  return others.flatMap((network) =>
+    parsedSubnets.getOrInsertComputed(network, () => wholeSubnets(network).map((prefix) => ({ name: network.name, prefix }))),
+  );
 }
 
 export const WARNING_KEY = "subnets of ";

@@ -39,7 +39,6 @@ export function awayOn({
   return (host, id) => {
     const network = state.networks.get(id);
     const encrypted = network !== undefined && isEncrypted({ drivers }, network);
-    if (!known.has(encrypted)) known.set(encrypted, cluster?.distances(encrypted) ?? new Map());
-    return known.get(encrypted)!.get(host) === Number.POSITIVE_INFINITY;
+    return known.getOrInsertComputed(encrypted, () => cluster?.distances(encrypted) ?? new Map()).get(host) === Number.POSITIVE_INFINITY;
   };
 }

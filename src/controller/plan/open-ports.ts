@@ -39,7 +39,5 @@ const lists = { true: new WeakMap<object, readonly PublishedPort[]>(), false: ne
 
 function listOf(ports: readonly PublishedPort[], isHostMode: boolean): readonly PublishedPort[] {
   const known = lists[`${isHostMode}`];
-  const list = known.get(ports) ?? ports.filter(({ hostMode = false }) => hostMode === isHostMode);
-  known.set(ports, list);
-  return list;
+  return known.getOrInsertComputed(ports, () => ports.filter(({ hostMode = false }) => hostMode === isHostMode));
 }

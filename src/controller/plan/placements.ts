@@ -73,8 +73,7 @@ export function placedProjects(context: PlacementContext): string[] {
 
 export function placementOf(context: PlacementContext, project: string): Placement {
   const { placements } = surveyOf(context);
-  if (!placements.has(project)) placements.set(project, computePlacement(context, project, ""));
-  return placements.get(project)!;
+  return placements.getOrInsertComputed(project, () => computePlacement(context, project, ""));
 }
 
 /** A host that has served a part of the project since before there was a permission to deploy is no laptop. */

@@ -33,8 +33,7 @@ export function withSafeInterfaces(
   declared: Declaration,
 ): Declaration {
   if (!isDoubted(context, sandbox) || !wantsVeth(declared)) return declared;
-  const isSafe = verdicts.get(endpoint) ?? vethRisk(context, sandbox) === null;
-  verdicts.set(endpoint, isSafe);
+  const isSafe = verdicts.getOrInsertComputed(endpoint, () => vethRisk(context, sandbox) === null);
   return isSafe ? declared : { ...declared, ports: declared.ports!.map(withoutVeth) };
 }
 

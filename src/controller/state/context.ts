@@ -2,6 +2,7 @@
 // "state">. State that only one feature needs doesn't belong here, but in that feature's files (features.ts).
 
 import type { Clock } from "../../base/clock.ts";
+import { DerivedMap } from "../../base/derived-map.ts";
 import { nextGeneration } from "../../base/generation.ts";
 import { TrackedMap } from "../../base/tracked.ts";
 import type { ClusterView } from "../../cluster/view.ts";
@@ -145,7 +146,7 @@ class PendingIds extends Set<Id> {
 }
 
 /** Programs whose start was reported and whose end wasn't, by their sandboxes' ids. EventLog updates it. */
-class RunningPrograms extends Map<Id, ProgramRecord> {
+class RunningPrograms extends DerivedMap<Id, ProgramRecord> {
   /** Increases with every start and end. */
   generation = 0;
   readonly #changed: () => void;

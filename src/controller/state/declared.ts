@@ -1,4 +1,6 @@
 // What the data path was last told, by owner, and whether it has accepted that.
+
+import { DerivedMap } from "../../base/derived-map.ts";
 import { TrackedMap } from "../../base/tracked.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import type { LookedUp } from "../../policy/open-names.ts";
@@ -10,7 +12,7 @@ export interface Declared {
   readonly done: Promise<unknown> | null;
 }
 
-export class DeclaredOwners extends Map<string, Declared> {
+export class DeclaredOwners extends DerivedMap<string, Declared> {
   /** Why owners don't have what they need. They keep what they had. */
   readonly errors = new TrackedMap<string, Error>();
   /** Why endpoints got no interface when the daemon started. They count as absent from then on, so they have no error. */
@@ -45,8 +47,7 @@ export class DeclaredOwners extends Map<string, Declared> {
   #count(owner: string, declaration: Declaration | null): void {
     if (!owner.startsWith(NAMES)) return;
     const endpoint = owner.slice(NAMES.length, owner.indexOf("/", NAMES.length));
-    const names = this.#names.get(endpoint) ?? { rules: 0, owners: new Set() };
-    this.#names.set(endpoint, names);
+    const names = this.#names.getOrInsert(endpoint, { rules: 0, owners: new Set() });
     names.rules += rulesIn(declaration) - rulesIn(this.get(owner)?.declaration);
     if (declaration === null) names.owners.delete(owner);
     else names.owners.add(owner);

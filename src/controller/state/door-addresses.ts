@@ -50,8 +50,7 @@ export function isWithin(prefix: string, text: string): boolean {
 const reports = new WeakMap<NodeRow, ReportedAddresses>();
 
 function reportOf(node: NodeRow): ReportedAddresses {
-  if (!reports.has(node)) reports.set(node, orNull(() => report.parse(JSON.parse(node.doorReport ?? "")).addresses) ?? {});
-  return reports.get(node)!;
+  return reports.getOrInsertComputed(node, () => orNull(() => report.parse(JSON.parse(node.doorReport ?? "")).addresses) ?? {});
 }
 
 /** Reports whether the host may add to the list of a cluster's network. Such a host could replace the app anyway. */

@@ -14,7 +14,6 @@ export interface HasFeatures {
 /** Returns a function that returns the controller's instance of the state. The first call creates it. */
 export function featureState<State, Needs = unknown>(create: (context: Needs) => State): (context: HasFeatures & Needs) => State {
   return (context) => {
-    if (!context.features.has(create)) context.features.set(create, create(context));
-    return context.features.get(create) as State;
+    return context.features.getOrInsertComputed(create, () => create(context)) as State;
   };
 }

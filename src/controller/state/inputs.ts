@@ -28,11 +28,7 @@ export class Inputs {
 
   /** Runs a computation for the owner. What it reads replaces what the last one has read. */
   read<T>(owner: string, compute: () => T): T {
-    let reader = this.#readers.get(owner);
-    if (reader === undefined) {
-      reader = new Reader(() => this.due.add(owner));
-      this.#readers.set(owner, reader);
-    }
+    const reader = this.#readers.getOrInsertComputed(owner, () => new Reader(() => this.due.add(owner)));
     return reader.run(compute);
   }
 

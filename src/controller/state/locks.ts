@@ -45,11 +45,7 @@ export class KeyedLocks {
   }
 
   #acquire(key: string, mode: LockRequest["mode"]): Promise<void> | undefined {
-    let lock = this.#locks.get(key);
-    if (lock === undefined) {
-      lock = { shared: 0, exclusive: false, waiters: [] };
-      this.#locks.set(key, lock);
-    }
+    const lock = this.#locks.getOrInsert(key, { shared: 0, exclusive: false, waiters: [] });
     if (lock.waiters.length === 0 && admits(lock, mode)) {
       enter(lock, mode);
       return undefined;

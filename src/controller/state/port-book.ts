@@ -16,11 +16,7 @@ export class PortBook {
 
   add(owner: Id, port: PublishedPort): void {
     const entry = { owner, port };
-    for (const page of pagesOf(port)) {
-      const entries = this.#pages.get(page);
-      if (entries === undefined) this.#pages.set(page, [entry]);
-      else entries.push(entry);
-    }
+    for (const page of pagesOf(port)) this.#pages.getOrInsert(page, []).push(entry);
   }
 
   remove(owner: Id, ports: readonly PublishedPort[]): void {

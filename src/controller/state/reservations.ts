@@ -65,8 +65,7 @@ const parsed = new WeakMap<object, Reservation | null>();
 
 function read(value: Json | undefined): Reservation | null {
   if (typeof value !== "object" || value === null) return null;
-  if (!parsed.has(value)) parsed.set(value, reservation.safeParse(value).data ?? null);
-  return parsed.get(value)!;
+  return parsed.getOrInsertComputed(value, () => reservation.safeParse(value).data ?? null);
 }
 
 /** The oldest first. Records that can't be read are left out, so their addresses are released. */

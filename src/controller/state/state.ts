@@ -348,9 +348,7 @@ function checkId<T extends { readonly id: Id }>(id: Id, record: T): T {
 }
 
 function addToIndex<T extends { readonly id: Id }>(index: Index<T>, owner: Id, one: T): void {
-  const all = index.get(owner);
-  if (all === undefined) index.set(owner, new Map([[one.id, one]]));
-  else all.set(one.id, one);
+  index.getOrInsertComputed(owner, () => new Map()).set(one.id, one);
 }
 
 function removeFromIndex<T>(index: Index<T>, owner: Id, id: Id): void {

@@ -150,7 +150,7 @@ export class EventLog {
       const before = this.#reported.get(key) ?? null;
       const awaited = before === null ? this.#awaited(key) : undefined;
       if (awaited === undefined) changes.push({ key, before, now: this.#describe(key) });
-      else this.#held.set(awaited, (this.#held.get(awaited) ?? new Set()).add(key));
+      else this.#held.getOrInsert(awaited, new Set()).add(key);
     }
     changes.sort(byConnection);
     // A short program has run before its sandbox was disconnected.

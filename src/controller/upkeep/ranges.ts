@@ -43,9 +43,7 @@ type RangeContext = Pick<ViewContext, "cluster" | "drivers" | "keys" | "namespac
 const rangesByRow = new WeakMap<RangeRow, Range>();
 
 function rangeOf(first: string, row: RangeRow): Range {
-  const range = rangesByRow.get(row) ?? { host: row.node, subnet: `${first}/${row.length}` };
-  rangesByRow.set(row, range);
-  return range;
+  return rangesByRow.getOrInsertComputed(row, () => ({ host: row.node, subnet: `${first}/${row.length}` }));
 }
 
 /** Reads this from the records and the cluster's rows. Hosts behind a NAT never share a link with others. */

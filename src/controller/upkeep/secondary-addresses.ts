@@ -104,7 +104,7 @@ async function holdMacs(
   const { held } = context.further;
   const keep = (kept: typeof wanted): void => {
     const next = new Map<Id, string[]>();
-    for (const { id, mac } of kept) next.set(id, [...(next.get(id) ?? []), mac]);
+    for (const { id, mac } of kept) next.getOrInsert(id, []).push(mac);
     replace(held, next);
   };
   // Another change must not grant a MAC while it is being released.

@@ -23,12 +23,10 @@ export function losingAccess(context: Records, before: NetworkRecord, after: Net
   const own = stationNetwork(context, before);
   const stations = own.stations().filter(({ isService }) => !isService);
   const meant = new Map<PolicyPeer, readonly Station[]>();
-  const meantBy = (peer: PolicyPeer): readonly Station[] => {
-    const known =
-      meant.get(peer) ?? stations.filter((station) => isMeant(peer, { station, network: own, addresses: station.addresses }, own));
-    meant.set(peer, known);
-    return known;
-  };
+  const meantBy = (peer: PolicyPeer): readonly Station[] =>
+    meant.getOrInsertComputed(peer, () =>
+      stations.filter((station) => isMeant(peer, { station, network: own, addresses: station.addresses }, own)),
+    );
   /** Null: every client. */
   const allowed = (policies: readonly PolicyRecord[], direction: Direction): ReadonlySet<Station> | null => {
     const rules = policies.flatMap((policy) => policy[direction] ?? []);

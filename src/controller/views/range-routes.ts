@@ -45,7 +45,7 @@ function refusedOn({ cluster, ranges, state }: RefusedContext, way: RouteKind): 
   for (const one of ranges.routes) {
     const { network, range, isRefused } = one;
     if (!isRefused || one.kind !== way || isDown(cluster, range.host)) continue;
-    refused.set(network, (refused.get(network) ?? new Set()).add(cluster?.node(range.host)?.name ?? range.host));
+    refused.getOrInsert(network, new Set()).add(cluster?.node(range.host)?.name ?? range.host);
   }
   return [...refused].flatMap(([id, hosts]) => {
     const network = state.networks.get(id)?.name;

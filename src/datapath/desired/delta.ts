@@ -24,11 +24,6 @@ export class Delta {
   }
 
   add(table: Table, key: string, change: Change<object>): void {
-    let changes = this.#changes.get(table);
-    if (changes === undefined) {
-      changes = new Map();
-      this.#changes.set(table, changes);
-    }
-    changes.set(key, change);
+    this.#changes.getOrInsertComputed(table, () => new Map()).set(key, change);
   }
 }

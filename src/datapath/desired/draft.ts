@@ -143,12 +143,7 @@ export class Draft implements Entries {
 
   /** Most changes concern few tables, and every name that a sandbox looks up is a change. */
   #changesOf(table: Table): Map<string, Kept> {
-    let changed = this.#changed.get(table);
-    if (changed === undefined) {
-      changed = new Map();
-      this.#changed.set(table, changed);
-    }
-    return changed;
+    return this.#changed.getOrInsertComputed(table, () => new Map());
   }
 
   #count(references: readonly Reference[], by: number): void {
@@ -168,8 +163,7 @@ export class Draft implements Entries {
   #claim(rule: UniqueValue<object>, table: Table, key: string, entry: object): void {
     const value = rule.value(entry);
     if (value === null) return;
-    const claims = this.#claims.get(rule) ?? new Map<string | number, string>();
-    this.#claims.set(rule, claims);
+    const claims = this.#claims.getOrInsertComputed(rule, () => new Map());
     const holder = claims.get(value) ?? this.#holders.get(rule)!.get(value);
     const other = holder === undefined || holder === key ? undefined : this.get(table, holder);
     if (other !== undefined && rule.value(other) === value) throw rule.taken(entry, holder!);

@@ -10,11 +10,7 @@ export type OwnedEntries = ReadonlyMap<Table, ReadonlyMap<string, object>>;
 export function ownedEntries(declaration: Declaration | null): OwnedEntries {
   const owned = new Map<Table, Map<string, object>>();
   const add = (table: Table, key: string, entry: object): void => {
-    let entries = owned.get(table);
-    if (entries === undefined) {
-      entries = new Map();
-      owned.set(table, entries);
-    }
+    const entries = owned.getOrInsertComputed(table, () => new Map());
     const existing = entries.get(key);
     if (existing !== undefined && !isSame(existing, entry)) throw conflict(table, key, existing, entry);
     entries.set(key, entry);

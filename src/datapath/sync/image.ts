@@ -99,10 +99,7 @@ export function callsFor(have: Image, patch: Patch): Row[] {
 }
 
 function add(rows: Map<EngineTable, Row[]>, row: Row): void {
-  const table = tableOf(row[0]!);
-  const known = rows.get(table);
-  if (known === undefined) rows.set(table, [row]);
-  else known.push(row);
+  rows.getOrInsert(tableOf(row[0]!), []).push(row);
 }
 
 const inOrder = (rows: ReadonlyMap<EngineTable, Row[]>): Row[][] =>

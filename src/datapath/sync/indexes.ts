@@ -70,12 +70,7 @@ export class IndexTables {
   readonly #tables = new Map<IndexRange, Indexes>();
 
   of(range: IndexRange): Indexes {
-    let indexes = this.#tables.get(range);
-    if (indexes === undefined) {
-      indexes = new Indexes(range);
-      this.#tables.set(range, indexes);
-    }
-    return indexes;
+    return this.#tables.getOrInsertComputed(range, () => new Indexes(range));
   }
 
   /** Frees the indexes of entries that a change has removed from the engine. */

@@ -33,11 +33,7 @@ export function decodeTrace(ring: Uint8Array, from: number, to: number, names: E
   for (let i = written - kept; i < written; i++) {
     const at = (((from + i) >>> 0) % RING_ENTRIES) * abi.TRACE_ENTRY_LENGTH;
     const id = view.getUint32(at + abi.TRACE_PACKET, true);
-    let packet = numbers.get(id);
-    if (packet === undefined) {
-      packet = numbers.size + 1;
-      numbers.set(id, packet);
-    }
+    const packet = numbers.getOrInsert(id, numbers.size + 1);
     const domain = view.getUint32(at + abi.TRACE_DOMAIN, true);
     lines.push({
       packet,

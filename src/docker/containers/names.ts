@@ -181,7 +181,7 @@ export class DockerNames implements Omit<EngineNames, "awaitLists"> {
       const described = await docker.details(one.Id).catch(() => one);
       const ids = docker.networksOf(described ?? {});
       for (const [at, { Aliases }] of endpointsOf(described).entries())
-        names.set(ids[at]!, [...(names.get(ids[at]!) ?? []), nameOf(one), ...(Aliases ?? [])]);
+        names.getOrInsert(ids[at]!, []).push(nameOf(one), ...(Aliases ?? []));
     };
     await Promise.all(containers.map(add));
     return names;

@@ -39,7 +39,7 @@ function announce(context: DockerContext): Listed[] {
     if (places.length === 0) continue;
     restricting.push(container);
     const project = projectOf({ engine: "docker", name: nameOf(container), labels: container.Labels! });
-    byProject.set(project, [...(byProject.get(project) ?? []), ...places]);
+    byProject.getOrInsert(project, []).push(...places);
   }
   context.host.projects.noteAwaited(byProject);
   return restricting;

@@ -222,8 +222,7 @@ export class Gateways {
   }
 
   #workOf(path: string): Work {
-    if (!this.#starts.has(path)) this.#starts.set(path, { watch: null, closing: null, thread: null, failure: null, conflict: null });
-    return this.#starts.get(path)!;
+    return this.#starts.getOrInsert(path, { watch: null, closing: null, thread: null, failure: null, conflict: null });
   }
 
   #shutPaths(): ReadonlySet<string> {

@@ -134,8 +134,7 @@ export class DockerMirror {
 
   /** Like `inspect`, but the answer lasts until the container's next event, or `forget`. */
   async details(id: string): Promise<Inspected | null> {
-    const entry = this.#details.get(id) ?? { asked: this.inspect(id) };
-    this.#details.set(id, entry);
+    const entry = this.#details.getOrInsertComputed(id, () => ({ asked: this.inspect(id) }));
     entry.asked.catch(() => this.forget(id));
     entry.answer = await entry.asked;
     return entry.answer;

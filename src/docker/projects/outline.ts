@@ -52,9 +52,7 @@ async function parseFile(path: string): Promise<ComposeFile[]> {
 }
 
 function readOnce(path: string): Promise<ComposeFile[]> {
-  const read = reading.get(path) ?? parseFile(path).finally(() => reading.delete(path));
-  reading.set(path, read);
-  return read;
+  return reading.getOrInsertComputed(path, () => parseFile(path).finally(() => reading.delete(path)));
 }
 
 function merged(files: readonly ComposeFile[]): Map<string, Service> {

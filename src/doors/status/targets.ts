@@ -48,8 +48,7 @@ export class Targets {
     if (namespacePath === undefined) return;
     for (const target of targets) {
       const key = targetText(target);
-      const finding = this.#findings.get(key) ?? before.get(key) ?? { failure: UNASKED, atMs: 0, isAsking: false };
-      this.#findings.set(key, finding);
+      const finding = this.#findings.getOrInsertComputed(key, () => before.get(key) ?? { failure: UNASKED, atMs: 0, isAsking: false });
       if (!finding.isAsking && (finding.failure !== null || performance.now() - finding.atMs >= AGAIN_MS))
         void this.#ask(namespacePath, target, finding);
     }

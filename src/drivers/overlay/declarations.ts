@@ -51,12 +51,9 @@ const vtepsByHost = memo((_network: NetworkRecord) => new Map<string, readonly V
 function vtepsOf(network: NetworkRecord, { address, port }: Pick<PeerRecord, "address" | "port">): readonly VtepDeclaration[] {
   const byHost = vtepsByHost(network);
   const host = `${address} ${port}`;
-  let vteps = byHost.get(host);
-  if (vteps === undefined) {
-    vteps = overlayState(network).vnis.map((_, index) => ({ domain: overlayDomain(network, index), address, port }));
-    byHost.set(host, vteps);
-  }
-  return vteps;
+  return byHost.getOrInsertComputed(host, () =>
+    overlayState(network).vnis.map((_, index) => ({ domain: overlayDomain(network, index), address, port })),
+  );
 }
 
 /** What the declarations of all endpoints behind a VTEP share. */

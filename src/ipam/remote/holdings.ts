@@ -67,11 +67,7 @@ export class Holdings {
    * now, it has been assigned again and is in use.
    */
   giveBack(key: string, revision?: number): Promise<boolean> {
-    const busy = this.#returning.get(key);
-    if (busy !== undefined) return busy;
-    const work = this.#settle(key, revision).finally(() => this.#returning.delete(key));
-    this.#returning.set(key, work);
-    return work;
+    return this.#returning.getOrInsertComputed(key, () => this.#settle(key, revision).finally(() => this.#returning.delete(key)));
   }
 
   async #settle(key: string, revision: number | undefined): Promise<boolean> {

@@ -57,12 +57,11 @@ export class TrafficLog {
     this.#counted = new Map(entries.map(({ id, sequence, packets, bytes }) => [id, { sequence, packets, bytes }]));
     const grown = new Map<string, { in: number; out: number; sealed: number; bytes: number }>();
     for (const { id, peer, direction, sequence, packets, bytes } of entries) {
-      const sum = grown.get(peer) ?? { in: 0, out: 0, sealed: 0, bytes: 0 };
+      const sum = grown.getOrInsert(peer, { in: 0, out: 0, sealed: 0, bytes: 0 });
       const last = before.get(id);
       sum[direction] += grownBy(packets, last?.packets);
       if (direction === "out") sum.sealed += grownBy(sequence, last?.sequence); // including dummies
       sum.bytes += grownBy(bytes, last?.bytes); // of networks only: dummies have none
-      grown.set(peer, sum);
     }
     for (const [peer, sum] of grown) {
       const { heardAt, sentSince, unheard } = this.#peers.get(peer) ?? { ...SILENT, ...QUIET };

@@ -189,13 +189,7 @@ export class PathSearch {
   /** Each pair has its own order, which both ends compute, so that pairs are distributed among the relays. */
   #relays(): RelayAddress[] {
     const pair = [this.peer.self, this.peer.id].sort().join();
-    const scoreOf = (relay: string): string => {
-      const known = this.#scores.get(relay);
-      if (known !== undefined) return known;
-      const score = hash("sha256", `${pair},${relay}`);
-      this.#scores.set(relay, score);
-      return score;
-    };
+    const scoreOf = (relay: string): string => this.#scores.getOrInsertComputed(relay, () => hash("sha256", `${pair},${relay}`));
     const others = this.#host.directory.relays().filter(({ address }) => address !== this.peer.address);
     return others.sort((a, b) => compareText(scoreOf(a.id), scoreOf(b.id)));
   }

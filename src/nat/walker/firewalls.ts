@@ -14,7 +14,7 @@ export const LEGACY = "iptables-legacy";
 /** Reads each object only once. */
 export function readOnce<T>(read: (what: string) => Promise<T>): (what: string) => Promise<T> {
   const known = new Map<string, Promise<T>>();
-  return (what) => known.get(what) ?? known.set(what, read(what)).get(what)!;
+  return (what) => known.getOrInsertComputed(what, read);
 }
 
 /** A table that can't be read is left out, so nothing is said about it. */

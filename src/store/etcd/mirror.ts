@@ -176,7 +176,7 @@ export class Mirror {
     const listed = new Map(rows.map((row) => [row.key.toString().slice(prefix.length), row]));
     this.#refuseOthers(revision, listed);
     const changes = new Map<number, KeyChange[]>();
-    const add = (at: number, change: KeyChange): void => void (changes.get(at)?.push(change) ?? changes.set(at, [change]));
+    const add = (at: number, change: KeyChange): void => void changes.getOrInsert(at, []).push(change);
     // The revision at which a key was deleted is unknown. All managers use the newest revision of a row.
     let newest = this.revision + 1;
     for (const [key, { modRevision, value }] of listed) {

@@ -36,6 +36,8 @@ const write: fc.Arbitrary<(map: Numbers) => unknown> = fc.oneof(
       (map: Numbers) =>
         map.set(key, value),
   ),
+  small.map((key) => (map: Numbers) => map.getOrInsert(key, 1)),
+  small.map((key) => (map: Numbers) => map.getOrInsertComputed(key, () => 2)),
   small.map((key) => (map: Numbers) => map.delete(key)),
   fc.constant((map: Numbers) => map.clear()),
 );

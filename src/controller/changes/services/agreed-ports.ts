@@ -142,7 +142,7 @@ function reasons(port: PublishedPort, answers: readonly Answer[]): Map<string, s
   const hosts = new Map<string, string[]>();
   for (const { host, reasons: ofHost } of answers) {
     const reason = ofHost[textOf(port)];
-    if (reason !== undefined) hosts.set(reason, [...(hosts.get(reason) ?? []), host]);
+    if (reason !== undefined) hosts.getOrInsert(reason, []).push(host);
   }
   return hosts;
 }

@@ -115,13 +115,12 @@ class BoltFile {
   }
 
   #page(id: bigint): Page {
-    if (!this.#pages.has(id)) {
+    return this.#pages.getOrInsertComputed(id, () => {
       const start = Number(id) * this.#pageBytes;
       const first = this.#bytes(start, this.#pageBytes);
       const more = first.readUInt32LE(12);
-      this.#pages.set(id, decoded(more === 0 ? first : this.#bytes(start, (1 + more) * this.#pageBytes)));
-    }
-    return this.#pages.get(id)!;
+      return decoded(more === 0 ? first : this.#bytes(start, (1 + more) * this.#pageBytes));
+    });
   }
 
   #bytes(start: number, length: number): Buffer {
