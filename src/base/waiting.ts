@@ -1,10 +1,11 @@
 // Waiting for the first of several promises or signals, without leaving anything behind on the others.
 //
-// JavaScript's own ways leak when one of them outlives the wait, as the signal for the daemon's end does:
+// JavaScript's own ways cost memory or time when one of them outlives the wait, as the signal for the daemon's end does:
 //
-//   Promise.race        before Node 26, a promise keeps each race that it was part of, with its result, until it settles
-//   AbortSignal.any     on Node 22, a signal keeps an entry for each signal that was derived from it
+//   Promise.race        a promise keeps about 250 bytes for each race that it was part of, until it settles
+//   AbortSignal.any     a signal keeps each derived one that has a listener; on Node 26.0, also an entry for each of the others
 //   addEventListener    `once` only removes the listener if the signal aborts
+//   addAbortListener    adding and removing search all listeners, and each socket of a TCP stack waits for the same signal
 //
 // The caller can rarely tell how long a parameter lives, so src only uses these functions (test/unit/repository/waiting.test.ts).
 
@@ -13,16 +14,15 @@ const races = new WeakMap<Promise<unknown>, Set<() => void> | null>();
 
 /** Separate from `race`, because a closure in there would keep the first race alive. */
 function racesOf(promise: Promise<unknown>): Set<() => void> | null {
-  const known = races.get(promise);
-  if (known !== undefined) return known;
-  const waiting = new Set<() => void>();
-  races.set(promise, waiting);
-  const settled = (): void => {
-    races.set(promise, null);
-    for (const finish of waiting) finish();
-  };
-  promise.then(settled, settled);
-  return waiting;
+  return races.getOrInsertComputed(promise, () => {
+    const waiting = new Set<() => void>();
+    const settled = (): void => {
+      races.set(promise, null);
+      for (const finish of waiting) finish();
+    };
+    promise.then(settled, settled);
+    return waiting;
+  });
 }
 
 /** Like `Promise.race`, but the promises that lose don't keep the race. */
@@ -42,20 +42,19 @@ export function race<T extends readonly unknown[] | []>(promises: T): Promise<Aw
   });
 }
 
-/** One listener for each signal: Node warns of the eleventh, and any number of calls may wait for the daemon's end. */
+/** One listener for each signal, because any number of calls may wait for the daemon's end. */
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 function listenersOf(signal: AbortSignal): Set<() => void> {
-  const known = listeners.get(signal);
-  if (known !== undefined) return known;
-  const waiting = new Set<() => void>();
-  listeners.set(signal, waiting);
-  const aborted = (): void => {
-    for (const run of waiting) run();
-    waiting.clear();
-  };
-  signal.addEventListener("abort", aborted, { once: true });
-  return waiting;
+  return listeners.getOrInsertComputed(signal, () => {
+    const waiting = new Set<() => void>();
+    const aborted = (): void => {
+      for (const run of waiting) run();
+      waiting.clear();
+    };
+    signal.addEventListener("abort", aborted, { once: true });
+    return waiting;
+  });
 }
 
 /**

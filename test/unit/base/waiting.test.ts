@@ -25,7 +25,7 @@ async function keptBy(wait: (value: object) => unknown): Promise<number> {
 }
 
 describe("a wait that has ended", () => {
-  // This shows that the tests below would see a leak. Promise.race itself no longer has one on Node 26.
+  // This shows that the tests below would see a leak. Promise.race's own doesn't include the result, so it can't serve here.
   it("stays in memory with a reaction of a promise that never settles", async () => {
     expect(await keptBy((value) => void never.then(() => value))).toBe(20);
   });
