@@ -82,12 +82,10 @@ export function linkedController(...signals: readonly (AbortSignal | undefined)[
 
 /** Resolves like `work`, or with null when the signal aborts first. */
 export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | null> {
-  let detach = (): void => {};
-  const aborted = new Promise<null>((resolve) => {
-    detach = onAbort(signal, () => resolve(null));
-  });
+  const aborted = Promise.withResolvers<null>();
+  const detach = onAbort(signal, () => aborted.resolve(null));
   try {
-    return await race([aborted, work]);
+    return await race([aborted.promise, work]);
   } finally {
     detach();
   }
@@ -100,12 +98,10 @@ export function untilAborted(...signals: readonly AbortSignal[]): Promise<void> 
 
 /** Reports whether the step ends in time. Unlike `within` of clock.ts, it keeps the process alive while it waits. */
 export async function endsWithin(limitMs: number, step: () => unknown): Promise<boolean> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<boolean>((resolve) => {
-    timer = setTimeout(resolve, limitMs, false);
-  });
+  const late = Promise.withResolvers<boolean>();
+  const timer = setTimeout(late.resolve, limitMs, false);
   try {
-    return await race([Promise.resolve(step()).then(() => true), late]);
+    return await race([Promise.resolve(step()).then(() => true), late.promise]);
   } finally {
     clearTimeout(timer);
   }

@@ -30,7 +30,7 @@ export class ShardClient {
   #cipher: CipherInfo = { by: "none", reason: "the worker has not started" };
   #death: WeftError | null = null;
   #stopping = false;
-  #ready: { resolve: () => void; reject: (error: Error) => void } | null = null;
+  #ready: PromiseWithResolvers<void> | null = null;
   readonly #exited: Promise<void>;
 
   private constructor(io: DatapathIo, options: ClientOptions) {
@@ -49,9 +49,8 @@ export class ShardClient {
   /** Starts a worker. Resolves when its loop runs. */
   static async start(io: DatapathIo, options: ClientOptions): Promise<ShardClient> {
     const client = new ShardClient(io, options);
-    await new Promise<void>((resolve, reject) => {
-      client.#ready = { resolve, reject };
-    });
+    client.#ready = Promise.withResolvers();
+    await client.#ready.promise;
     return client;
   }
 

@@ -114,10 +114,7 @@ export class DockerPlugin {
   readonly #options: DockerPluginOptions;
   #server: Pick<JsonServer, "close"> | null = null;
   #parts: Integration | null = null;
-  #served: (parts: Integration) => void = () => {};
-  readonly #serving = new Promise<Integration>((resolve) => {
-    this.#served = resolve;
-  });
+  readonly #serving = Promise.withResolvers<Integration>();
 
   /** Containers have their resolver before `serve` is called. */
   readonly names: EngineNames = {
@@ -125,7 +122,9 @@ export class DockerPlugin {
     awaitNeighbours: (sandbox) => this.#parts?.descriptions.names.awaitNeighbours(sandbox) ?? null,
     awaitLists: (sandbox) => this.#parts?.descriptions.lateLists.wait(sandbox) ?? null,
     learn: (sandbox) =>
-      this.#parts === null ? briefly(this.#serving.then(() => this.names.learn(sandbox))) : this.#parts.descriptions.names.learn(sandbox),
+      this.#parts === null
+        ? briefly(this.#serving.promise.then(() => this.names.learn(sandbox)))
+        : this.#parts.descriptions.names.learn(sandbox),
   };
 
   #shown = (text: string): string => text;
@@ -176,7 +175,7 @@ export class DockerPlugin {
     const context = { host, docker, records, log, kernel, firewalls, clusterPort, lookMs, driver: basename(path, ".sock") };
     const settings = (): DockerSettings => docker.dockerd.settings();
     this.#parts = new Integration({ ...context, settings, networkName: (id) => docker.networkName(id) });
-    this.#served(this.#parts);
+    this.#serving.resolve(this.#parts);
   }
 
   #answer(answer: object): object {
@@ -197,7 +196,7 @@ export class DockerPlugin {
 
   async #started(): Promise<Integration> {
     const { patienceMs = PATIENCE_MS } = this.#options;
-    const parts = await within(systemTimers, patienceMs, this.#serving);
+    const parts = await within(systemTimers, patienceMs, this.#serving.promise);
     if (parts !== null) return parts;
     throw unavailable(
       `${STILL_STARTING} ${patienceMs / 1000} s: try again when \`weft status\` answers; Weft's log shows what it is waiting for`,

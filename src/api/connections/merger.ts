@@ -206,17 +206,15 @@ export class Merger {
       return false;
     });
     const connections: Connection[] = [];
-    let finished = (): void => {};
-    this.ready = new Promise((done) => {
-      finished = done;
-    });
+    const listed = Promise.withResolvers<void>();
+    this.ready = listed.promise;
     try {
       for (const call of calls) {
         connections.push(this.#messageOf(call));
         if (connections.length % CHUNK === 0) await turn();
       }
     } finally {
-      finished();
+      listed.resolve();
     }
     const unseen = [...this.#feeds.values()].flatMap(({ host, unseen }) => unseen.map((text) => `on host ${host.name}, ${text}`));
     return messagesOf(atMs, { ends, connections, drops }, { goneEnds, goneDrops, missingHosts, unseen, ...missed });

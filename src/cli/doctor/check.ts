@@ -160,13 +160,11 @@ export async function carryOut(checks: readonly Check[], examined: Examined, lim
 }
 
 async function limited({ name, run }: Check, examined: Examined, limitMs: number): Promise<Outcome | null> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<Finding[]>((done) => {
-    const finding = problem(`this check didn't finish within ${limitMs / 1000} s`, "look for a hung disk or server: `dmesg | tail`");
-    timer = setTimeout(() => done([finding]), limitMs);
-  });
+  const late = Promise.withResolvers<Finding[]>();
+  const finding = problem(`this check didn't finish within ${limitMs / 1000} s`, "look for a hung disk or server: `dmesg | tail`");
+  const timer = setTimeout(late.resolve, limitMs, [finding]);
   try {
-    const findings = await race([run(examined), late]);
+    const findings = await race([run(examined), late.promise]);
     return findings === null ? null : { name, findings };
   } catch (error) {
     const text = `this check failed: ${(error as Error).message}`;

@@ -18,22 +18,19 @@ const ROUND_MS = 4;
 const LAST_ROUNDS_MAX = 250;
 
 export class EventLoopShard implements ShardLoop {
-  readonly ended: Promise<string>;
+  readonly #end = Promise.withResolvers<string>();
+  readonly ended = this.#end.promise;
   readonly #messages: MessagePort;
   readonly #poller: ChannelPoller;
   readonly #served: ServedShard;
   /** The host's. Rounds run there, and not in the context of whoever sends a frame. */
   readonly #context = new Context();
-  #end!: (reason: string) => void;
   #isEnded = false;
   #next: NodeJS.Immediate | null = null;
   #timer: NodeJS.Timeout | undefined;
   #timerAtMs = Infinity;
 
   constructor(start: WorkerStart, messages: MessagePort, channels: ReadonlyMap<number, Channel>) {
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve;
-    });
     this.#messages = messages;
     this.#poller = new ChannelPoller(channels, () => this.wake());
     this.#served = new ServedShard(start, messages, this.#poller, () => new NodeCiphers());
@@ -94,6 +91,6 @@ export class EventLoopShard implements ShardLoop {
     clearTimeout(this.#timer);
     this.#poller.close();
     this.#messages.close();
-    this.#end(reason);
+    this.#end.resolve(reason);
   }
 }
