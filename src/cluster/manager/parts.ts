@@ -135,7 +135,7 @@ export class Parts {
     }
     if (had === part) return rows;
     const changed = new Set(changes.map(({ key }) => key));
-    for (const network of had === null || part === null ? this.#ledger.replica.networks.keys() : new Set([...had, ...part])) {
+    for (const network of had === null || part === null ? this.#ledger.replica.networks.keys() : had.union(part)) {
       if ((had?.has(network) ?? true) === (part?.has(network) ?? true)) continue;
       for (const key of this.#endpointsOf(network)) {
         const value = this.#ledger.valueOf(key);

@@ -13,7 +13,7 @@ export const filesOf = (folder) => (request, response) => {
   else response.writeHead(404).end();
 };
 
-if (process.argv[1] === import.meta.filename) {
+if (import.meta.main) {
   const [folder = "", address, certificate = "", key = ""] = process.argv.slice(2);
   createServer({ cert: readFileSync(certificate), key: readFileSync(key) }, filesOf(folder)).listen(443, address, () =>
     console.log("ready"),
