@@ -42,6 +42,8 @@ const unitProject = (name: string, loopback: { hasIpv6: boolean }): TestProjectI
 });
 
 export default defineConfig({
+  // vitest's default would replace `using` by calls of a helper.
+  oxc: { target: "esnext" },
   test: {
     server: { deps: { external: [LOADED_BY_NODE] } },
     globalSetup: ["test/global-setup.ts"],

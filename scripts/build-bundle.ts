@@ -46,6 +46,8 @@ const NEVER_LOADED: Readonly<Record<string, (string | RegExp)[]>> = {
 };
 /** The bundles of weft-cli. */
 const CLIENTS = ["weft.cjs", "client/index.cjs"];
+/** The bundles that run in other people's programs. Bun 1.3 can't load CommonJS with `using`, so there it would become calls of a helper. */
+const IN_APPS = ["library.cjs", "client/index.cjs", "store-worker.cjs", "lmdb.cjs"];
 /** Folders that bundled packages expect relative to themselves. */
 const PACKAGE_FILES = ["grpc-health-check/proto", "@grpc/reflection/build/proto/grpc"];
 
@@ -121,7 +123,7 @@ async function bundle() {
     const modules = await rolldown({
       input: join(ROOT, entry),
       platform: "node",
-      transform: { target: "es2024" },
+      transform: { target: IN_APPS.includes(file) ? "es2024" : "esnext" },
       external: ["lmdb", /\.node$/, ...(NEVER_LOADED[file] ?? [])],
       // A bundler can't follow this package's other format.
       resolve: { alias: { "jsonc-parser": join(MODULES, "jsonc-parser/lib/esm/main.js") } },

@@ -37,15 +37,13 @@ export const advertisingOf = ({ advertiseAddress, advertiseAddr, advertiseEspPor
 
 /** The address that this host uses towards the internet. Null: it has no default route. Nothing is sent. */
 async function outboundAddress(ipv6: boolean): Promise<string | null> {
-  const socket = createSocket(ipv6 ? "udp6" : "udp4");
+  await using socket = createSocket(ipv6 ? "udp6" : "udp4");
   try {
     socket.connect(PORT_MAX, ipv6 ? "2001:db8::1" : "192.0.2.1");
     await once(socket, "connect");
     return canonicalAddress(socket.address().address.replace(/%.*/, ""));
   } catch {
     return null;
-  } finally {
-    socket.close();
   }
 }
 

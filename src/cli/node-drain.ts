@@ -43,7 +43,7 @@ const CHECK_LATER = "`weft node ls` shows the progress";
 export async function awaitDrain(session: CliSession, reference: string): Promise<void> {
   const interrupted = session.host.interrupted();
   const late = new AbortController();
-  const timer = setTimeout(() => late.abort(), BEGIN_MS);
+  using timer = setTimeout(() => late.abort(), BEGIN_MS);
   let last = "";
   const look = async (): Promise<ClusterNode__Output | null> => {
     const { node } = await session.client.call("cluster", "InspectNode", { node: reference });
@@ -56,21 +56,17 @@ export async function awaitDrain(session: CliSession, reference: string): Promis
     last = text;
     return null;
   };
-  try {
-    const { id } = (await session.client.call("cluster", "InspectNode", { node: reference })).node!;
-    // The first response comes immediately, so no change is missed between two looks.
-    const changes = session.client.stream("event", "Watch", { filters: [`node=${id}`] }, linkedController(interrupted, late.signal).signal);
-    for await (const _ of changes) {
-      const node = await look();
-      if (node !== null) return await reportEnd(session, node);
-    }
-    if (interrupted.aborted) session.report(`the drain continues: ${CHECK_LATER}`);
-    else if (late.signal.aborted)
-      session.report(`warning: ${reference} hasn't confirmed that it is draining: check that its daemon is running; ${CHECK_LATER}`);
-    else session.report(`warning: the daemon on this host stopped, but ${reference} continues to drain: ${CHECK_LATER}`);
-  } finally {
-    clearTimeout(timer);
+  const { id } = (await session.client.call("cluster", "InspectNode", { node: reference })).node!;
+  // The first response comes immediately, so no change is missed between two looks.
+  const changes = session.client.stream("event", "Watch", { filters: [`node=${id}`] }, linkedController(interrupted, late.signal).signal);
+  for await (const _ of changes) {
+    const node = await look();
+    if (node !== null) return await reportEnd(session, node);
   }
+  if (interrupted.aborted) session.report(`the drain continues: ${CHECK_LATER}`);
+  else if (late.signal.aborted)
+    session.report(`warning: ${reference} hasn't confirmed that it is draining: check that its daemon is running; ${CHECK_LATER}`);
+  else session.report(`warning: the daemon on this host stopped, but ${reference} continues to drain: ${CHECK_LATER}`);
 }
 
 async function reportEnd(session: CliSession, { name, drain }: ClusterNode__Output): Promise<void> {

@@ -1,6 +1,6 @@
 // Reads a secret that an option names by its file, so it is neither in the shell's history nor in the list of processes.
 
-import { type FileHandle, open } from "node:fs/promises";
+import { open } from "node:fs/promises";
 import { whyUnreadable } from "../base/file-errors.ts";
 import { consumeUpTo } from "../base/limited-input.ts";
 import { render } from "../base/phrase.ts";
@@ -31,9 +31,8 @@ export async function readSecretText(session: CliSession, flag: string, path: st
 }
 
 async function readPrivate(session: CliSession, flag: string, path: string, what: string): Promise<Buffer | null> {
-  let file: FileHandle | undefined;
   try {
-    file = await open(callersPath(path), "r");
+    await using file = await open(callersPath(path), "r");
     const { mode } = await file.stat();
     // Windows has no such modes.
     if ((mode & OTHERS) !== 0 && process.platform !== "win32")
@@ -43,7 +42,5 @@ async function readPrivate(session: CliSession, flag: string, path: string, what
     return await consumeUpTo(file.createReadStream({ autoClose: false }), BYTES_MAX);
   } catch (error) {
     throw new UsageError(`${flag}: cannot read ${path}: ${render(whyUnreadable(error))}`);
-  } finally {
-    await file?.close();
   }
 }

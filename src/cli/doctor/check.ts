@@ -162,7 +162,7 @@ export async function carryOut(checks: readonly Check[], examined: Examined, lim
 async function limited({ name, run }: Check, examined: Examined, limitMs: number): Promise<Outcome | null> {
   const late = Promise.withResolvers<Finding[]>();
   const finding = problem(`this check didn't finish within ${limitMs / 1000} s`, "look for a hung disk or server: `dmesg | tail`");
-  const timer = setTimeout(late.resolve, limitMs, [finding]);
+  using _timer = setTimeout(late.resolve, limitMs, [finding]);
   try {
     const findings = await race([run(examined), late.promise]);
     return findings === null ? null : { name, findings };
@@ -170,7 +170,5 @@ async function limited({ name, run }: Check, examined: Examined, limitMs: number
     const text = `this check failed: ${(error as Error).message}`;
     // What it would have found is unknown, so the verdict mustn't be "no problems".
     return { name, findings: [examined.host.isRoot ? problem(text, "run `weft doctor` again") : note(text, "run `weft doctor` as root")] };
-  } finally {
-    clearTimeout(timer);
   }
 }

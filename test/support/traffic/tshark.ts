@@ -1,7 +1,7 @@
 // Reads captures by tshark, as an independent check. The tests require tshark, and fail without it.
 // @needs tshark
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -15,24 +15,20 @@ export function tsharkFields(
   options: readonly string[] = [],
   occurrence: "f" | "a" = "f",
 ): string[][] {
-  const folder = mkdtempSync(join(tmpdir(), "weft-t"));
-  const file = join(folder, "capture.pcapng");
-  try {
-    writeFileSync(file, capture);
-    const selected = fields.flatMap((field) => ["-e", field]);
-    const output = execFileSync(
-      "tshark",
-      ["-r", file, ...options, "-T", "fields", "-E", "separator=\t", "-E", `occurrence=${occurrence}`, ...selected],
-      {
-        encoding: "utf8",
-        stdio: ["ignore", "pipe", "ignore"],
-      },
-    );
-    return output
-      .split("\n")
-      .slice(0, -1)
-      .map((line) => line.split("\t"));
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  using folder = mkdtempDisposableSync(join(tmpdir(), "weft-t"));
+  const file = join(folder.path, "capture.pcapng");
+  writeFileSync(file, capture);
+  const selected = fields.flatMap((field) => ["-e", field]);
+  const output = execFileSync(
+    "tshark",
+    ["-r", file, ...options, "-T", "fields", "-E", "separator=\t", "-E", `occurrence=${occurrence}`, ...selected],
+    {
+      encoding: "utf8",
+      stdio: ["ignore", "pipe", "ignore"],
+    },
+  );
+  return output
+    .split("\n")
+    .slice(0, -1)
+    .map((line) => line.split("\t"));
 }
