@@ -89,7 +89,7 @@ function filesOfCommand(line: string, project: string): string[] {
 /** Reports whether a path in a script may be this one. A placeholder can stand for any folder. */
 function matches(written: string, path: string): boolean {
   if (!PLACEHOLDER.test(written)) return isAbsolute(written) && isSamePath(written, path);
-  const pattern = written.split(PLACEHOLDER).map((part) => part.replaceAll(/[^\w/]/g, "\\$&"));
+  const pattern = written.split(PLACEHOLDER).map(RegExp.escape);
   return new RegExp(`^${pattern.join(".*")}$`).test(path);
 }
 

@@ -21,8 +21,7 @@ export function treeOf<Leaf extends Placed>(leaves: readonly Leaf[]): Tree<Leaf>
   for (const leaf of leaves) {
     let tree = root;
     for (const key of leaf.path) {
-      if (!tree.branches.has(key)) tree.branches.set(key, { path: [...tree.path, key], leaves: [], branches: new Map() });
-      tree = tree.branches.get(key)!;
+      tree = tree.branches.getOrInsert(key, { path: [...tree.path, key], leaves: [], branches: new Map() });
       tree.leaves.push(leaf);
     }
   }

@@ -33,14 +33,10 @@ const PROGRESS_MS = 5000;
 async function* withProgress({ progress }: Keeper, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let bytes = 0;
   const report = (): void => progress(bytes === 0 ? "  waiting for Docker to send the files" : `  ${sizeText(bytes)} so far`);
-  const timer = setInterval(report, PROGRESS_MS);
-  try {
-    for await (const chunk of chunks) {
-      bytes += chunk.length;
-      yield chunk;
-    }
-  } finally {
-    clearInterval(timer);
+  using _timer = setInterval(report, PROGRESS_MS);
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    yield chunk;
   }
 }
 

@@ -79,9 +79,7 @@ class Reader {
   }
 
   async read(bytes: number): Promise<Buffer> {
-    const pieces: Buffer[] = [];
-    for await (const piece of this.until(this.position + bytes)) pieces.push(piece);
-    return Buffer.concat(pieces);
+    return Buffer.concat(await Array.fromAsync(this.until(this.position + bytes)));
   }
 }
 
