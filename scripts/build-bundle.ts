@@ -46,7 +46,7 @@ const NEVER_LOADED: Readonly<Record<string, (string | RegExp)[]>> = {
 };
 /** The bundles of weft-cli. */
 const CLIENTS = ["weft.cjs", "client/index.cjs"];
-/** The bundles that run in other people's programs. Bun 1.3 can't load CommonJS with `using`, so there it would become calls of a helper. */
+/** The bundles that run in other people's programs. Bun 1.3 can't load CommonJS with `using`, so there it becomes calls of a helper. */
 const IN_APPS = ["library.cjs", "client/index.cjs", "store-worker.cjs", "lmdb.cjs"];
 /** Folders that bundled packages expect relative to themselves. */
 const PACKAGE_FILES = ["grpc-health-check/proto", "@grpc/reflection/build/proto/grpc"];

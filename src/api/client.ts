@@ -206,6 +206,10 @@ export class ApiClient {
     this.#drop();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #drop(): void {
     this.#channel?.client.close();
     this.#channel?.tunnel?.close();

@@ -1,24 +1,21 @@
 // Reads users' files up to a limit. The size in a file's metadata isn't enough for that: pipes and devices have none, and may never end.
-import { closeSync, openSync, readSync } from "node:fs";
+import { readSync } from "node:fs";
+import { openFile } from "./open-file.ts";
 
 export const MIB = 1024 * 1024;
 const PART_BYTES = 64 * 1024;
 
 /** Null: the file has more than `bytesMax`. Throws if it can't be read. */
 export function readUpTo(path: string, bytesMax: number): Buffer | null {
-  const fd = openSync(path, "r");
-  try {
-    const [part, parts] = [Buffer.allocUnsafe(PART_BYTES), [] as Buffer[]];
-    for (let bytes = 0; bytes <= bytesMax;) {
-      const count = readSync(fd, part);
-      if (count === 0) return Buffer.concat(parts);
-      parts.push(Buffer.from(part.subarray(0, count)));
-      bytes += count;
-    }
-    return null;
-  } finally {
-    closeSync(fd);
+  using file = openFile(path, "r");
+  const [part, parts] = [Buffer.allocUnsafe(PART_BYTES), [] as Buffer[]];
+  for (let bytes = 0; bytes <= bytesMax;) {
+    const count = readSync(file.fd, part);
+    if (count === 0) return Buffer.concat(parts);
+    parts.push(Buffer.from(part.subarray(0, count)));
+    bytes += count;
   }
+  return null;
 }
 
 /** Null: the stream has more than `bytesMax`, and was closed. */

@@ -49,19 +49,11 @@ export const probeWire: ProbeWire = {
     };
   },
   async ping(place, identity, node, asClone) {
-    const peer = (await client()).connectPeer(place, identity, { node });
-    try {
-      await peer.ping(asClone);
-    } finally {
-      peer.close();
-    }
+    using peer = (await client()).connectPeer(place, identity, { node });
+    await peer.ping(asClone);
   },
   async sync(place, identity, node, states) {
-    const peer = (await client()).connectPeer(place, identity, { node });
-    try {
-      return await peer.sync(states);
-    } finally {
-      peer.close();
-    }
+    using peer = (await client()).connectPeer(place, identity, { node });
+    return await peer.sync(states);
   },
 };

@@ -9,15 +9,13 @@ const ANSWER_MS = 3000;
 /** Returns null if the daemon doesn't answer. */
 async function versionAt(socket: string): Promise<string | null> {
   const { ApiClient } = await import("../api/client.ts");
-  const client = new ApiClient(socket);
+  using client = new ApiClient(socket);
   const signal = AbortSignal.timeout(ANSWER_MS);
   try {
     return (await client.call("node", "Version", {}, { signal })).version;
   } catch (error) {
     if (signal.aborted || error instanceof WeftError) return null;
     throw error;
-  } finally {
-    client.close();
   }
 }
 

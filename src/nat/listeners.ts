@@ -1,6 +1,7 @@
 // The sockets at which programs wait for clients, and their connections, from the kernel's lists in /proc/net.
-import { closeSync, openSync, readSync } from "node:fs";
+import { readSync } from "node:fs";
 import { open, readFile } from "node:fs/promises";
+import { openFile } from "../base/open-file.ts";
 import { readText } from "../base/read-text.ts";
 import { addressBytes, formatAddress, parseAddress, unmapped } from "../net/address.ts";
 import type { Protocol } from "../net/port-spec.ts";
@@ -57,18 +58,14 @@ const endsListeners = (chunk: string, protocol: Protocol): boolean =>
  * read again after its end, because the kernel would search the connections of all namespaces a second time.
  */
 async function readListeners(file: string, protocol: Protocol, process = "self"): Promise<Listener[]> {
-  const list = await open(`/proc/${process}/net/${file}`).catch(() => null);
+  await using list = await open(`/proc/${process}/net/${file}`).catch(() => null);
   if (list === null) return []; // the kernel has no IPv6, or the process has ended
   const page = Buffer.alloc(PAGE_BYTES);
   let text = "";
-  try {
-    for (let isLast = false; !isLast;) {
-      const chunk = page.toString("latin1", 0, (await list.read(page, 0, PAGE_BYTES, null)).bytesRead);
-      text += chunk;
-      isLast = endsListeners(chunk, protocol);
-    }
-  } finally {
-    await list.close();
+  for (let isLast = false; !isLast;) {
+    const chunk = page.toString("latin1", 0, (await list.read(page, 0, PAGE_BYTES, null)).bytesRead);
+    text += chunk;
+    isLast = endsListeners(chunk, protocol);
   }
   return listenersIn(text, protocol);
 }
@@ -82,18 +79,15 @@ export interface Listening {
 export function listeningAt(pid: number, protocol: "tcp" | "udp"): Listening[] | null {
   const page = Buffer.alloc(PAGE_BYTES);
   const read = (file: string): Listener[] | null => {
-    let list: number | undefined;
     try {
-      list = openSync(`/proc/${pid}/net/${file}`, "r");
+      using list = openFile(`/proc/${pid}/net/${file}`, "r");
       for (let text = ""; ;) {
-        const chunk = page.toString("latin1", 0, readSync(list, page, 0, PAGE_BYTES, null));
+        const chunk = page.toString("latin1", 0, readSync(list.fd, page, 0, PAGE_BYTES, null));
         text += chunk;
         if (endsListeners(chunk, protocol)) return listenersIn(text, protocol);
       }
     } catch {
       return null;
-    } finally {
-      if (list !== undefined) closeSync(list);
     }
   };
   // The kernel may have no IPv6.

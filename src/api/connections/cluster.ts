@@ -29,12 +29,8 @@ const listenTo: ListenTo = ({ id, place, identity }, selection) =>
   async function* (signal) {
     // Hosts outside a cluster don't have to load it.
     const { connectPeer } = await import("../hosts/client.ts");
-    const peer = connectPeer(place!, identity, { node: id });
-    try {
-      yield* peer.connections(selection, signal);
-    } finally {
-      peer.close();
-    }
+    using peer = connectPeer(place!, identity, { node: id });
+    yield* peer.connections(selection, signal);
   };
 
 /** This host's own connections, in the form in which they arrive from others. */

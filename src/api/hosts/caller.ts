@@ -139,6 +139,10 @@ export class Caller {
     if (!isOpen) this.#connecting.abort();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #explain(error: ServiceError): WeftError {
     const known = fromStatus(error);
     if (known !== undefined) return known;

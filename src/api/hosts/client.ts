@@ -181,13 +181,9 @@ export function connectManager(address: string, identity: () => Identity, sessio
 
 /** Exchanges a token's secret for a certificate. `authority`: PEM, already compared with the token. */
 export async function enrol(address: string, authority: string, request: JoinRequest): Promise<Admission> {
-  const caller = new Caller(address, () => ({ authority }), "manager");
-  try {
-    const { admission } = await caller.call("enrolment", "Join", joinMessage(request));
-    return admissionOf(admission);
-  } finally {
-    caller.close();
-  }
+  using caller = new Caller(address, () => ({ authority }), "manager");
+  const { admission } = await caller.call("enrolment", "Join", joinMessage(request));
+  return admissionOf(admission);
 }
 
 /** Finds out which ports for overlays are closed between two members, in both directions. */
@@ -199,7 +195,7 @@ export async function findShut(
   const own = addresses.find((one) => address !== null && isIpv6(one) === isIpv6(address));
   if (address === null || own === undefined) return null;
   const word = randomBytes(WORD_BYTES).toString("hex");
-  const caller = new Caller(place, identity, { node: host.id });
+  using caller = new Caller(place, identity, { node: host.id });
   const other = { address, vxlanPort: host.vxlanPort, name: `host ${host.name} (${address})` };
   const kinds = (["plain", "encrypted"] as const).filter((kind) => needs[kind]);
   const ask = () => caller.call("peer", "Hail", { secret: new Uint8Array(), word, vxlanPort: probing.vxlanPort });
@@ -215,12 +211,10 @@ export async function findShut(
     return [...here, ...there];
   } catch {
     return null; // it is down
-  } finally {
-    caller.close();
   }
 }
 
-export interface PeerConnection extends UseLink {
+export interface PeerConnection extends UseLink, Disposable {
   /** What faults ask other hosts to do. */
   readonly faults: Omit<FaultLink, "close">;
   /** Resolves if the host is up and TCP reaches it. */
@@ -271,5 +265,6 @@ export function connectPeer(address: string, identity: () => Identity, peer: Pee
       end: async (id) => void (await caller.call("peer", "RenewFault", { id, ends: true })),
     },
     close: () => caller.close(),
+    [Symbol.dispose]: () => caller.close(),
   };
 }

@@ -27,7 +27,7 @@ export async function findLengths(request: LengthsRequest, probing: OverlayProbi
   // The other host answers as soon as the word has arrived at both of its ports.
   const ports =
     apart === undefined ? [host.vxlanPort, espPort] : [apart.there?.clusterPort ?? host.clusterPort, apart.there?.espPort ?? espPort];
-  const caller = new Caller(place, identity, { node: host.id });
+  using caller = new Caller(place, identity, { node: host.id });
   const arrives = async (length: number): Promise<boolean> => {
     const word = randomBytes(WORD_BYTES).toString("hex");
     // Senders know the MTU of the other host's own link, and stay within it.
@@ -50,7 +50,5 @@ export async function findLengths(request: LengthsRequest, probing: OverlayProbi
     return lengths.filter((_, at) => results[at]);
   } catch {
     return []; // it is down, or this process can't open raw sockets
-  } finally {
-    caller.close();
   }
 }

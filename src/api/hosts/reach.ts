@@ -45,23 +45,19 @@ function refuseVersion({ manager, version }: ReachRequest, host: CurrentHost | n
 
 async function knock(request: ReachRequest): Promise<Knocked> {
   const { manager, authority, secret, addresses, port, advertised, isRoaming, hasFreePorts = false } = request;
-  const caller = new Caller(manager, () => ({ authority }), "manager");
+  using caller = new Caller(manager, () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES);
   const callers = new Set<string>();
   let other = { addresses: [] as readonly string[], vxlanPort: 0, host: "", onlyEncrypted: false };
-  try {
-    const ask = async (at: number): Promise<string> => {
-      const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port: at, word, roaming: isRoaming });
-      refuseVersion(request, currentHostOf(rest.host));
-      other = rest;
-      return address;
-    };
-    const publicPort = advertised?.clusterPort;
-    const probed = await whatIsShut({ addresses, port, publicPort, word, manager, ask, callers, isRoaming, hasFreePorts });
-    return { ...probed, ...other, host: currentHostOf(other.host)!, callers };
-  } finally {
-    caller.close();
-  }
+  const ask = async (at: number): Promise<string> => {
+    const { address, ...rest } = await caller.call("enrolment", "Knock", { secret, port: at, word, roaming: isRoaming });
+    refuseVersion(request, currentHostOf(rest.host));
+    other = rest;
+    return address;
+  };
+  const publicPort = advertised?.clusterPort;
+  const probed = await whatIsShut({ addresses, port, publicPort, word, manager, ask, callers, isRoaming, hasFreePorts });
+  return { ...probed, ...other, host: currentHostOf(other.host)!, callers };
 }
 
 /** The address behind the place that the user has specified. */
@@ -165,19 +161,14 @@ async function hail(request: ReachRequest, probing: OverlayProbing, { here, ther
   const { authority, secret, addresses } = request;
   const own = addresses.find((address) => isIpv6(address) === isIpv6(there.address));
   if (own === undefined) return { shut: [whyNoCommonFamily(addresses, [there.address])!] };
-  const caller = new Caller(placeOf(there), () => ({ authority }), "manager");
-  try {
-    const bypassed = await shutAtPublic(
-      probing,
-      { address: own, port: request.port, public: here },
-      { name: `manager ${there.address}`, address: there.address, port, public: there },
-      (word, publicProbe) =>
-        caller.call("enrolment", "Hail", { secret, word, publicProbe, reached: reached ? JSON.stringify(reached) : "" }),
-    );
-    return { shut: [], bypassed };
-  } finally {
-    caller.close();
-  }
+  using caller = new Caller(placeOf(there), () => ({ authority }), "manager");
+  const bypassed = await shutAtPublic(
+    probing,
+    { address: own, port: request.port, public: here },
+    { name: `manager ${there.address}`, address: there.address, port, public: there },
+    (word, publicProbe) => caller.call("enrolment", "Hail", { secret, word, publicProbe, reached: reached ? JSON.stringify(reached) : "" }),
+  );
+  return { shut: [], bypassed };
 }
 
 /** For a manager that is called at its own addresses. */
@@ -194,34 +185,30 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
   // The manager connects to the address from which this host's calls come, which may be a temporary IPv6 address.
   const own = [...(isRoaming ? [] : [seen]), ...addresses].find((one) => isIpv6(one) === isIpv6(address))!;
   const port = knocked.host.clusterPort;
-  const direct = new Caller(placeOf({ address, clusterPort: port }), () => ({ authority }), "manager");
+  using direct = new Caller(placeOf({ address, clusterPort: port }), () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES).toString("hex");
   // Only ESP crosses a NAT, and only as replies.
   const kinds = knocked.onlyEncrypted || isRoaming ? (["encrypted"] as const) : (["plain", "encrypted"] as const);
   const needs = { here: isRoaming ? [] : kinds, there: kinds };
   const probe = isRoaming ? { publicProbe: { ports: [], listens: true } } : { vxlanPort: probing.vxlanPort };
   const name = `manager ${address}`;
-  try {
-    const ask = async () =>
-      await direct.call("enrolment", "Hail", { secret, word, ...probe }).catch((error: Error) => {
-        const isAway = error instanceof WeftError && error.code === "UNAVAILABLE" && !manager.startsWith(`${bracketed(address)}:`);
-        if (!isAway) throw error;
-        throw unavailable(
-          `this host reaches the manager at ${manager}, but not at ${address}, where the cluster has it (${error.message}): the manager is behind a NAT or a firewall. Join through its public address, or allow TCP and UDP to ${address}`,
-        );
-      });
-    if (isRoaming) {
-      const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask);
-      return { shut: [], bypassed: closed.map((one) => render(one)), isRoaming };
-    }
-    const { here, there } = await shutForOverlays(probing, own, { address, vxlanPort, name }, word, needs, ask);
-    // Without a NAT, the manager connects from an address that it has in the cluster.
-    const [translated] = knocked.addresses.some((one) => callers.has(one)) ? [] : callers;
-    if (here.length === 0 || translated === undefined)
-      return { shut: [], bypassed: [...here, ...there].map((one) => render(one)), isRoaming };
-    const nat = `the manager connects from ${translated}, but the cluster has it at ${address}: it is behind a NAT, which unencrypted overlays can't cross. Join with --roaming, and use encrypted networks`;
-    return { shut: [nat], isRoaming };
-  } finally {
-    direct.close();
+  const ask = async () =>
+    await direct.call("enrolment", "Hail", { secret, word, ...probe }).catch((error: Error) => {
+      const isAway = error instanceof WeftError && error.code === "UNAVAILABLE" && !manager.startsWith(`${bracketed(address)}:`);
+      if (!isAway) throw error;
+      throw unavailable(
+        `this host reaches the manager at ${manager}, but not at ${address}, where the cluster has it (${error.message}): the manager is behind a NAT or a firewall. Join through its public address, or allow TCP and UDP to ${address}`,
+      );
+    });
+  if (isRoaming) {
+    const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask);
+    return { shut: [], bypassed: closed.map((one) => render(one)), isRoaming };
   }
+  const { here, there } = await shutForOverlays(probing, own, { address, vxlanPort, name }, word, needs, ask);
+  // Without a NAT, the manager connects from an address that it has in the cluster.
+  const [translated] = knocked.addresses.some((one) => callers.has(one)) ? [] : callers;
+  if (here.length === 0 || translated === undefined)
+    return { shut: [], bypassed: [...here, ...there].map((one) => render(one)), isRoaming };
+  const nat = `the manager connects from ${translated}, but the cluster has it at ${address}: it is behind a NAT, which unencrypted overlays can't cross. Join with --roaming, and use encrypted networks`;
+  return { shut: [nat], isRoaming };
 }

@@ -65,30 +65,26 @@ async function examine(session: CliSession, flags: Flags, check: (examined: Exam
   const file = flags.config ?? hostsConfig({}, session.host.env);
   const { settings, settingsError } = settingsOf(file, session);
   const { ApiClient } = await import("../../api/client.ts");
-  const client = new ApiClient(settings.socket);
-  try {
-    await testPorts(client);
-    const daemon = await ask(client, settings.socket);
-    const host = thisHost();
-    if (daemon instanceof WeftError) return await check({ settings, settingsError, unreadFile: null, daemon, host });
-    const { stateDir, underlay, vxlanPort, configFile, resolvConf, dockerApi, dockerPlugin } = daemon.info;
-    const isUnread = flags.config === undefined && file !== undefined && configFile !== undefined && configFile !== file;
-    // --config asks for a check of the file's.
-    const told =
-      flags.config !== undefined ? {} : { resolvConf, docker: { ...settings.docker, api: dockerApi, plugin: dockerPlugin || null } };
-    const inForce = { ...settings, ...told, stateDir, vxlanPort, underlayAddresses: underlay.map(({ address }) => address) };
-    // With a secret in it, only root can read the file.
-    const isPrivate = flags.config === undefined && (settingsError?.cause as NodeJS.ErrnoException | undefined)?.code === "EACCES";
-    return await check({
-      settings: inForce,
-      settingsError: isUnread || isPrivate ? null : settingsError,
-      unreadFile: isUnread ? file : null,
-      daemon,
-      host,
-    });
-  } finally {
-    client.close();
-  }
+  using client = new ApiClient(settings.socket);
+  await testPorts(client);
+  const daemon = await ask(client, settings.socket);
+  const host = thisHost();
+  if (daemon instanceof WeftError) return await check({ settings, settingsError, unreadFile: null, daemon, host });
+  const { stateDir, underlay, vxlanPort, configFile, resolvConf, dockerApi, dockerPlugin } = daemon.info;
+  const isUnread = flags.config === undefined && file !== undefined && configFile !== undefined && configFile !== file;
+  // --config asks for a check of the file's.
+  const told =
+    flags.config !== undefined ? {} : { resolvConf, docker: { ...settings.docker, api: dockerApi, plugin: dockerPlugin || null } };
+  const inForce = { ...settings, ...told, stateDir, vxlanPort, underlayAddresses: underlay.map(({ address }) => address) };
+  // With a secret in it, only root can read the file.
+  const isPrivate = flags.config === undefined && (settingsError?.cause as NodeJS.ErrnoException | undefined)?.code === "EACCES";
+  return await check({
+    settings: inForce,
+    settingsError: isUnread || isPrivate ? null : settingsError,
+    unreadFile: isUnread ? file : null,
+    daemon,
+    host,
+  });
 }
 
 /** Makes the daemon test its paths to the cluster's other hosts. Its warnings show the result. */

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { systemTimers } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
+import { openFile } from "../../base/open-file.ts";
 import type { Json } from "../../store/store.ts";
 import { answer, type Route } from "../caddy-json.ts";
 import { FOLDER } from "../process/caddy.ts";
@@ -154,15 +155,11 @@ function storeBlocks(path: string, names: readonly string[], period: number): vo
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
   }
-  const fd = openSync(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
-  try {
-    if (fstatSync(fd).uid !== process.geteuid?.()) throw new Error(`${path} belongs to another user`);
-    fchmodSync(fd, 0o755);
-    const folder = `/proc/self/fd/${fd}`;
-    const present = new Set(readdirSync(folder));
-    for (const name of present) if (Number(name.split("@")[1]) < period) unlinkSync(join(folder, name));
-    for (const name of names) if (!present.has(name)) closeSync(openSync(join(folder, name), "wx"));
-  } finally {
-    closeSync(fd);
-  }
+  using opened = openFile(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+  if (fstatSync(opened.fd).uid !== process.geteuid?.()) throw new Error(`${path} belongs to another user`);
+  fchmodSync(opened.fd, 0o755);
+  const folder = `/proc/self/fd/${opened.fd}`;
+  const present = new Set(readdirSync(folder));
+  for (const name of present) if (Number(name.split("@")[1]) < period) unlinkSync(join(folder, name));
+  for (const name of names) if (!present.has(name)) closeSync(openSync(join(folder, name), "wx"));
 }

@@ -7,7 +7,8 @@
 //   bucket    a value: root u64 · sequence u64 | its only page, if the root is 0
 //
 // A writer never changes the pages of the last transaction. So what was read is consistent if no transaction has ended in the meantime.
-import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { fstatSync, readSync } from "node:fs";
+import { openFile } from "../../../base/open-file.ts";
 
 const MAGIC = 0xed0cdaed;
 const VERSION = 2;
@@ -30,12 +31,8 @@ type Page = readonly { readonly key: string; readonly value?: Buffer; readonly c
 let cache = { state: "", pages: new Map<bigint, Page>() };
 
 function withFile<T>(path: string, use: (fd: number) => T): T {
-  const fd = openSync(path, "r");
-  try {
-    return use(fd);
-  } finally {
-    closeSync(fd);
-  }
+  using file = openFile(path, "r");
+  return use(file.fd);
 }
 
 /** Returns the result of `read`, which may be called several times. Throws if the file is missing or has another format. */
