@@ -90,7 +90,13 @@ function write(path: string, content: string | Buffer, mode: number = 0o644) {
 }
 
 /**
- * Returns what Node and the addons load. On a newer Debian, the addons need its newer C library.
+ * Node doesn't start without this library, which small systems lack. As a plain dependency, it wouldn't keep `dpkg --install` from
+ * replacing a Node that works.
+ */
+export const PRE_DEPENDS = "libatomic1";
+
+/**
+ * Returns what else Node and the addons load. On a newer Debian, the addons need its newer C library.
  * @param build the folder with them
  */
 export function depends(build: string) {
@@ -114,6 +120,7 @@ Maintainer: Weft maintainers <maintainers@weft.invalid>
 Section: net
 Priority: optional
 Installed-Size: ${kilobytes}
+Pre-Depends: ${PRE_DEPENDS}
 Depends: ${needs}
 Recommends: weft-caddy
 Suggests: bash-completion, passt
@@ -168,7 +175,9 @@ export function debianArchitecture() {
 export async function packImage(tarball: string, architecture: Architecture, folder = OUTPUT, caddy?: string, system?: System) {
   const root = join(folder, "root");
   const output = join(folder, `weft-image-${version}-${architecture}.tar.gz`);
-  if (system === undefined && existsSync("/usr/bin/apt-get")) await debianPackages({ libnftables1: null, "busybox-static": "busybox" });
+  if (system === undefined && existsSync("/usr/bin/apt-get")) {
+    await debianPackages({ libatomic1: null, libnftables1: null, "busybox-static": "busybox" });
+  }
   const parts = { caddy: caddy ?? (await caddyFor(architecture)), system: system ?? thisSystem(await nodeFor(architecture)) };
   try {
     const weft = await unpack(join(folder, tarball), root, architecture);

@@ -13,7 +13,10 @@ import { BOOT_MS, type System, SystemGuest } from "./system-guest.ts";
 
 const DISK = join(ARM64.folder, "disk");
 /** What Weft's package depends on, and the programs of the examples in docs/sandboxes.md. */
-const PACKAGES = ["?essential", "apt", "systemd", "libstdc++6", "libnftables1", "iproute2", "python3", "curl", "iputils-ping"];
+const PACKAGES = [
+  ...["?essential", "apt", "systemd", "libatomic1", "libstdc++6", "libnftables1"],
+  ...["iproute2", "python3", "curl", "iputils-ping"],
+];
 /** Where the machine sees this machine's files. */
 const HERE = "/mnt";
 

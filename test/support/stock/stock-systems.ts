@@ -22,14 +22,14 @@ interface Recipe {
 
 /** What installers add to the smallest system, and the programs of the examples in docs/sandboxes.md. */
 const BASE = ["systemd-sysv", "dbus", "iproute2", "python3", "curl"];
-const FOR_WEFT = ["libnftables1", "libstdc++6", "libgcc-s1"];
+/** What Node loads, and a small system lacks. */
+export const FOR_NODE = ["libatomic1"];
+const FOR_WEFT = [...FOR_NODE, "libnftables1", "libstdc++6", "libgcc-s1"];
 /** What else a server has, for stock-machine.ts. */
 const SERVER = ["systemd-resolved", "libpam-systemd", "login", "sudo", "procps", "iputils-ping", "ca-certificates", "netbase"];
 export const DOCKER = ["docker.io", "docker-cli", "docker-compose"];
-/** What Node 26 needs besides. */
-export const FOR_NODE = ["libatomic1"];
 /** What tests and pages may install there. */
-const OPTIONAL = [DOCKER, FOR_NODE, ["podman"], ["busybox-static", "dnsmasq-base", "nftables", "openssh-server", "passt", "ufw"]];
+const OPTIONAL = [DOCKER, ["podman"], ["busybox-static", "dnsmasq-base", "nftables", "openssh-server", "passt", "ufw"]];
 
 export const DEBIAN = { mirror: "http://deb.debian.org/debian", keys: "/usr/share/keyrings/debian-archive-keyring.gpg" };
 /** Debian has no package with Ubuntu's keys. This one is F6EC B376 2474 EDA9 D21B 7022 8719 20D1 991B C93C. */

@@ -4,14 +4,15 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { depends } from "../../../scripts/package.ts";
+import { depends, PRE_DEPENDS } from "../../../scripts/package.ts";
 import { ROOT } from "../../../src/base/paths.ts";
 
 const BUILD = join(ROOT, "build");
-const NEEDED = depends(BUILD);
+const NEEDED = [PRE_DEPENDS, depends(BUILD)].join(", ");
 /** Debian's package of each library that programs may load. */
 const PACKAGES: readonly (readonly [library: RegExp, name: string])[] = [
   [/^(?:libc|libm|libdl|libpthread|ld-linux.*)\.so/, "libc6"],
+  [/^libatomic\.so/, "libatomic1"],
   [/^libgcc_s\.so/, "libgcc-s1"],
   [/^libstdc\+\+\.so/, "libstdc++6"],
 ];
@@ -46,6 +47,6 @@ it("brings the Node that runs the release's build", () => {
         .find((name) => name.startsWith(`node-linux-${one}@`))
         ?.split("@")[1],
   );
-  expect(versions[0]).toMatch(/^\d+\.\d+\.\d+$/);
+  expect(versions[0]).toMatch(/^26\.\d+\.\d+$/);
   expect(versions[1]).toBe(versions[0]);
 });
