@@ -47,7 +47,7 @@ function random() {
 /** The MAC address of entry `i`: 02:00 and 32 bits. Even entries are behind port A, odd ones behind port B. */
 const MAC_HIGH = 0x0200;
 
-let compiled: Promise<WebAssembly.Module> | undefined;
+let compiled: WebAssembly.Module | undefined;
 
 /** Returns the rate of just the engine, in million frames per second. */
 async function engineAlone(entries: number) {
@@ -58,9 +58,9 @@ async function engineAlone(entries: number) {
     dist("wasm/shared/limits.js"),
     dist("src/base/paths.js"),
   ]);
-  compiled ??= compileEngine(paths.ENGINE_RELEASE_PATH, paths.COMPILED_ENGINE_PATH);
+  compiled ??= compileEngine(paths.ENGINE_RELEASE_PATH);
   const memory = createMemory();
-  const engine = instantiateEngine(await compiled, memory);
+  const engine = instantiateEngine(compiled, memory);
   engine.reset(limits.FDB_SLOTS_MAX);
   engine.tick(1000);
   engine.domainSet(DOMAIN, abi.VNI_NONE, abi.DOMAIN_FLAG_LEARNING, 1500, limits.FDB_SLOTS_MAX, 300);

@@ -31,8 +31,6 @@ export const SHIM_PATH = join(NATIVE, "weft-shim");
 /** The program that container runtimes start for CNI. */
 export const CNI_PLUGIN_PATH = join(NATIVE, "weft-cni");
 export const ENGINE_RELEASE_PATH = join(ROOT, "build", "wasm", "engine.release.wasm");
-/** Packages remove files with this extension. */
-export const COMPILED_ENGINE_PATH = join(ROOT, "build", "engine.cache");
 /** The page of `weft map`. */
 export const MAP_PAGE_PATH = join(ROOT, "build", "map.html");
 /** Where the package weft-caddy has its program. */

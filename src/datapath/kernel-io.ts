@@ -1,6 +1,6 @@
 // The data path's I/O on Linux: worker threads that sleep in the addon's poller, and the kernel's TAPs and sockets.
 import { type MessagePort, Worker } from "node:worker_threads";
-import { COMPILED_ENGINE_PATH, DATAPATH_WORKER_PATH, ENGINE_RELEASE_PATH } from "../base/paths.ts";
+import { DATAPATH_WORKER_PATH, ENGINE_RELEASE_PATH } from "../base/paths.ts";
 import { openEsp } from "../ports/esp.ts";
 import { closeMachinePort, openMachinePort } from "../ports/machine.ts";
 import { openPacketPort } from "../ports/packet.ts";
@@ -43,7 +43,7 @@ export const KERNEL_IO: DatapathIo = {
   hasFastPath: true,
   async compileEngine() {
     requireAddon();
-    return await compileEngine(ENGINE_RELEASE_PATH, COMPILED_ENGINE_PATH);
+    return compileEngine(ENGINE_RELEASE_PATH);
   },
   startShard: startWorker,
   openUnderlay,

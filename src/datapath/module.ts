@@ -1,16 +1,15 @@
 // Compiles the engine's module in the main thread, and instantiates it in the worker with a memory of fixed size.
 //
-// V8 normally compiles a WebAssembly function when it is first called, with the fast compiler Liftoff, and again with the optimising
-// compiler TurboFan after some ten thousand calls. A switch must not stall for that in its first seconds, so TurboFan compiles the whole
-// module up front. The first batch then takes 12 us instead of 400. The worker and all later instances use the same code, and so does the
-// next daemon (compiled-engine.ts).
+// V8 normally compiles a WebAssembly function when it is first called. A switch must not stall for that, so its fast compiler, Liftoff,
+// compiles the whole module up front, in about 15 ms. At a handover, the old daemon still forwards meanwhile (src/daemon/take-over.ts). V8
+// later optimises the busy functions with TurboFan, in other threads. All workers and later instances share this code.
 //
-// From V8 14 on, optimised code may fall back to Liftoff's, for which TurboFan needs Liftoff's counts. Without Liftoff, it ends the
-// process.
+// TurboFan would need 0.35 s of CPU time for the whole module, and Node can't store the result. After a crash, traffic would wait for that.
+// The engine would then be about 3 % faster, but it only takes a tenth of a packet's time.
 //
-// The flags for this apply to the whole process, so they are restored afterwards. While one is set, V8 refuses compiled code: that of
-// Node's modules, which workers load on start, and the code that this process leaves for the next one (bin/start.cjs). So the file is read
-// immediately, and the compilation ends before a worker is started.
+// The flag for this applies to the whole process, so it is restored afterwards. While it is set, V8 refuses compiled code: that of Node's
+// modules, which workers load on start, and the code that this process leaves for the next one (bin/start.cjs). So the compilation is
+// synchronous.
 //
 // Why V8 and not machine code: compiled with wasm2c and gcc, with the loop around it in Rust, a response after a pause took 0.33 ms instead
 // of 0.51, successive responses 97 us instead of 104, and TCP was no faster. Floods, ciphers, captures and the recovery from traps would
@@ -21,39 +20,21 @@ import { ABI_VERSION } from "../../wasm/shared/abi.ts";
 import { MEMORY_PAGES } from "../../wasm/shared/layout.ts";
 import { OutOfMemory } from "../base/address-space.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
-import { readCompiled, storeCompiled } from "./compiled-engine.ts";
 import type { EngineExports } from "./engine.ts";
 
-/** Where this is off by default, it stays off. */
-const HAS_WASM_DEOPT = Number.parseInt(process.versions.v8, 10) >= 14;
-
-/** `compiledPath`: where to keep the compiled code for the next process. */
-export async function compileEngine(path: string, compiledPath: string): Promise<WebAssembly.Module> {
+/** Compiles all functions of the engine in this file. Throws UNAVAILABLE if it can't be read. */
+export function compileEngine(path: string): WebAssembly.Module {
   let bytes: Buffer<ArrayBuffer>;
   try {
     bytes = readFileSync(path);
   } catch (error) {
     throw new WeftError("UNAVAILABLE", `cannot read the engine ${path}: build it with \`npm run build\``, { cause: error });
   }
-  const stored = readCompiled(compiledPath, bytes);
-  if (stored !== null) return stored;
-  const module = compile(bytes);
-  storeCompiled(compiledPath, bytes, module);
-  return module;
-}
-
-function compile(bytes: Buffer<ArrayBuffer>): WebAssembly.Module {
-  v8.setFlagsFromString("--no-liftoff");
   v8.setFlagsFromString("--no-wasm-lazy-compilation");
-  if (HAS_WASM_DEOPT) v8.setFlagsFromString("--no-wasm-deopt");
   try {
-    // In Node 24, the promise of WebAssembly.compile doesn't keep the process alive, so the process would end during the start.
     return new WebAssembly.Module(bytes);
   } finally {
-    v8.setFlagsFromString("--liftoff");
-    v8.setFlagsFromString("--wasm-dynamic-tiering"); // --no-liftoff switches this off as well
     v8.setFlagsFromString("--wasm-lazy-compilation");
-    if (HAS_WASM_DEOPT) v8.setFlagsFromString("--wasm-deopt");
   }
 }
 

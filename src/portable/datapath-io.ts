@@ -41,7 +41,7 @@ export class PortableIo implements DatapathIo {
     this.#namespaces = namespaces;
   }
 
-  /** Unlike the Linux daemon, it neither changes V8's flags nor stores the code: the process may be somebody else's program. */
+  /** Unlike the Linux daemon, it doesn't change V8's flags: the process may be somebody else's program. */
   async compileEngine(): Promise<WebAssembly.Module> {
     try {
       engine ??= new WebAssembly.Module(readFileSync(ENGINE_RELEASE_PATH));
