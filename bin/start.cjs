@@ -12,7 +12,8 @@ const { dirname, join } = require("path");
 const { setFlagsFromString } = require("v8");
 const { Script } = require("vm");
 
-const NEEDED = [22, 19];
+require("./node-version.cjs").exitIfOld();
+
 /** After this time a daemon has served. */
 const SERVED_MS = 5000;
 /** V8 collects a daemon's garbage when there is so much of it, compared with what is in use. By itself it waits for up to three times as much. */
@@ -23,11 +24,6 @@ const IS_DAEMON = (process.argv.includes("daemon") || process.argv[2] === "gvpro
 /** Commands start faster without the code of the daemon, which the other bundle has as well. */
 const BUNDLE = IS_DAEMON ? DAEMON_BUNDLE : join(__dirname, "../build/weft.cjs");
 
-const [major, minor] = process.versions.node.split(".").map(Number);
-if (major < NEEDED[0] || (major === NEEDED[0] && minor < NEEDED[1])) {
-  console.error(`weft needs Node ${NEEDED.join(".")} or newer: ${process.execPath} is ${process.versions.node}`);
-  process.exit(1);
-}
 // V8 refuses all compiled code, also that of Node's own modules, if a flag isn't as it was then. The sizes that bin/weft gives have had their
 // effect already.
 for (const flag of ["min", "max"]) setFlagsFromString(`--${flag}-semi-space-size=0`);

@@ -85,7 +85,7 @@ const undiciOnDeno = {
   },
 };
 
-/** Loading undici would give the app's own `fetch` another dispatcher, and on Node 22 and 24 even replace one that the app has set. */
+/** Loading undici would give the app's own `fetch` another dispatcher. */
 const undiciWithoutGlobals = {
   name: "undici without globals",
   transform(code: string, id: string) {

@@ -63,7 +63,7 @@ function libraryTypes() {
  * @param name of the bundle
  * @param entry the file for `require`
  */
-function writeEntries(folder: string, name: string, exported: readonly string[], types: string, entry: string = `${name}.cjs`) {
+function writeEntries(folder: string, name: string, exported: readonly string[], types: string, entry: string) {
   writeFileSync(join(folder, `${name}.mjs`), `import bundle from "./${entry}";\n\nexport const { ${exported.join(", ")} } = bundle;\n`);
   writeFileSync(join(folder, `${name}.d.cts`), types);
   writeFileSync(join(folder, `${name}.d.mts`), `export * from "./${name}.cjs";\n`);
@@ -73,7 +73,11 @@ function writeEntries(folder: string, name: string, exported: readonly string[],
  * Writes the files of weft-cli.
  * @param folder that of the bundle
  */
-export const writeClientEntries = (folder: string) => writeEntries(folder, "index", ["connect", "WeftError"], clientTypes());
+export function writeClientEntries(folder: string) {
+  const entry = "index.entry.cjs";
+  writeFileSync(join(folder, entry), 'require("../../bin/node-version.cjs").throwIfOld();\nmodule.exports = require("./index.cjs");\n');
+  writeEntries(folder, "index", ["connect", "WeftError"], clientTypes(), entry);
+}
 
 /**
  * Writes the files of the package weft.

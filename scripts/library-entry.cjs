@@ -18,6 +18,8 @@ const { join } = require("node:path");
 
 if (!existsSync(join(__dirname, "library.entry.cjs"))) throw new Error(BUNDLED);
 
+require("../bin/node-version.cjs").throwIfOld();
+
 /** What the library loads. An installation may lack some of these. */
 const FILES = {
   library: join(__dirname, "library.cjs"),

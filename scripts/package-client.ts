@@ -7,6 +7,7 @@ import { ROOT, run } from "./steps.mjs";
 /** Copied as they are. A build without git has no commit.json. */
 const FILES = [
   "LICENSE",
+  "bin/node-version.cjs",
   "bin/start.cjs",
   "bin/weft.cjs",
   "docs",
@@ -42,7 +43,8 @@ bundled packages are in build/client/LICENSES.
 
 function description() {
   const { version, license, engines } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
-  const entry = (kind: string) => ({ types: `./build/client/index.d.${kind}ts`, default: `./build/client/index.${kind}js` });
+  const forImport = { types: "./build/client/index.d.mts", default: "./build/client/index.mjs" };
+  const forRequire = { types: "./build/client/index.d.cts", default: "./build/client/index.entry.cjs" };
   return {
     ...{
       name: "weft-cli",
@@ -52,10 +54,10 @@ function description() {
       engines,
     },
     bin: { weft: "bin/weft.cjs" },
-    exports: { ".": { import: entry("m"), require: entry("c") }, "./package.json": "./package.json" },
+    exports: { ".": { import: forImport, require: forRequire }, "./package.json": "./package.json" },
     // For tools that don't read `exports`.
-    main: entry("c").default,
-    types: entry("c").types,
+    main: forRequire.default,
+    types: forRequire.types,
   };
 }
 

@@ -1,14 +1,13 @@
 // Installs what a new Debian machine lacks: packages and node_modules. Everything is checked first, so a second run takes no time and needs
 // no network. This script uses only modules of Node.
 //
-// Node's version, root, /dev/net/tun and cargo are only checked. The messages say what to do.
+// The CPU, root, /dev/net/tun and cargo are only checked. The messages say what to do.
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootProblem } from "./namespaces.ts";
 import { onPath, programOnPath } from "./on-path.mjs";
 import { IS_WINDOWS, npmScript, ROOT, run, StepError, step } from "./steps.mjs";
 
-export const NODE_MIN = [22, 19];
 /** What napi needs. */
 const CARGO_MIN: [number, number] = [1, 96];
 
@@ -121,13 +120,8 @@ async function installed(name: string) {
 /** A WebAssembly module with one SIMD instruction. */
 const WITH_SIMD = "0061736d010000000105016000017b030201000a080106004100fd0f0b";
 
-/** Returns Node's version. Throws if it or the CPU is too old. */
+/** Returns Node's version. Throws if the CPU is too old. */
 export function checkNode() {
-  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-  const [wantMajor = 0, wantMinor = 0] = NODE_MIN;
-  if (major < wantMajor || (major === wantMajor && minor < wantMinor)) {
-    throw new StepError(`Node ${process.versions.node} is too old: Weft needs ${NODE_MIN.join(".")} or newer (22, 24 and 26 are tested)`);
-  }
   // As src/base/cpu.ts does, which isn't built yet.
   if (process.arch === "x64" && !WebAssembly.validate(Buffer.from(WITH_SIMD, "hex"))) {
     throw new StepError(

@@ -1,4 +1,4 @@
-# The README's two commands on macOS and Windows, from a fresh clone, with the oldest and the newest Node.
+# The README's two commands on macOS and Windows, from a fresh clone, with and without the TCP module.
 name: laptops
 
 on:
@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [macos-latest, windows-latest]
-        node: ["22.19.0", latest]
+        tcp: [false, true]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
@@ -29,10 +29,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
-      # Without the target, the oldest Node shows what a user with Node alone gets.
+          node-version: 26
+      # Without the target, the job shows what a user with Node alone gets.
       - name: Rust's target for the TCP module
-        if: matrix.node == 'latest'
+        if: matrix.tcp
         run: rustup target add wasm32-unknown-unknown
       - run: npm run demo
       - run: npm test -- --all

@@ -102,7 +102,6 @@ export async function dumpBackends({ firstShard, rows, desired, fastPath }: Data
         toBytes: both(abi.BACKEND_TO_BYTES, 1),
         fromPackets: both(abi.BACKEND_FROM_PACKETS, 2),
         fromBytes: both(abi.BACKEND_FROM_BYTES, 3),
-        // At the end: in Node 20, an object that gets fields after a spread has its own hidden class, which makes it slow.
         ...backend,
       },
     ];

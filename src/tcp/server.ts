@@ -136,22 +136,17 @@ export class Server extends EventEmitter implements TcpServer {
     if (this.#handshakes.size >= (this.#options.backlog || DEFAULT_BACKLOG)) return;
     const connection = connections.accept(syn);
     if (!(connection instanceof Connection)) {
-      this.#inContext(() => this.emit("drop", endsOf(flow)));
+      this.#context.run(() => this.emit("drop", endsOf(flow)));
       return;
     }
     this.#handshakes.add(connection);
     connection.owner = {
-      opened: () => this.#inContext(() => this.#opened(connection)),
+      opened: () => this.#context.run(() => this.#opened(connection)),
       received: () => false,
       ended: () => {},
       progressed: () => {},
       failed: () => this.#handshakes.delete(connection),
     };
-  }
-
-  /** Each call gets a copy. Before Node 24, a listener's `enterWith` would otherwise change the context of all later connections. */
-  #inContext(work: () => void): void {
-    this.#context.run(() => new Context()).run(work);
   }
 
   #hold(): void {
@@ -185,7 +180,7 @@ export class Server extends EventEmitter implements TcpServer {
     this.listening = true;
     this.#hold();
     process.nextTick(() => this.listening && this.emit("listening"));
-    this.#detach.push(onAbort(this.#stackClosed, () => this.#inContext(() => this.close())));
+    this.#detach.push(onAbort(this.#stackClosed, () => this.#context.run(() => this.close())));
   }
 
   #refusal(port: number | undefined): Refusal | undefined {

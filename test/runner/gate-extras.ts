@@ -1,13 +1,7 @@
-// What the gate runs besides its own files, so that it guards what users get: the library on the oldest Node, and the shipped Caddy.
+// What the gate runs besides its own files, so that it guards what users get: the shipped Caddy.
 import { execFileSync } from "node:child_process";
 import { ACME_SOURCE, PATCHES } from "../../scripts/release/caddy.ts";
 import { ROOT } from "../../scripts/steps.mjs";
-import { testFiles } from "./imports.ts";
-
-/** The packages bring their own Node, but the library and the demo run on the user's. */
-const OF_LIBRARY = /^test\/(portable\/(api-manual|demo|library|programs)|unit\/(api\/library|portable\/programs|tcp\/|trust\/credentials))/;
-
-export const libraryTests = () => testFiles().filter((file) => OF_LIBRARY.test(file));
 
 /** These slow tests run the Caddy of weft-caddy. With it, the journey installs that package too. */
 export const SHIPPED_CADDY_TESTS = ["test/nightly/door-packaged-caddy.test.ts", "test/nightly/door-optional-files.test.ts"];

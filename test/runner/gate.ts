@@ -9,14 +9,13 @@ import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { buildOnly, optimiseLess } from "../../scripts/build.ts";
 import { onPath } from "../../scripts/on-path.mjs";
-import { debianPackages, NODE_MIN, provide, setup } from "../../scripts/setup.ts";
+import { debianPackages, provide, setup } from "../../scripts/setup.ts";
 import { ROOT, run, StepError, step } from "../../scripts/steps.mjs";
 import { provideTcpToolchain } from "../../scripts/tcp-toolchain.mjs";
 import { LATEST_RELEASE, requireCommit } from "../support/packages/releases.ts";
-import { nodeProgram } from "../support/programs/runtimes.ts";
 import { testAddon } from "./addon-tests.ts";
 import { longestFiles, RECORD, readDurations, writeDurations } from "./durations.ts";
-import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "./gate-extras.ts";
+import { changedDoorFiles, SHIPPED_CADDY_TESTS } from "./gate-extras.ts";
 import { needsOf, packagesFor, stagesFor } from "./needs.ts";
 import { durationsPath, runFiles, SHORT } from "./run-files.ts";
 import { filesOf } from "./suites.ts";
@@ -70,12 +69,6 @@ function chooseCaddy() {
   return process.env.WEFT_TEST_CADDY === "own" ? SHIPPED_CADDY_TESTS : [];
 }
 
-async function testOldestNode() {
-  const node = await nodeProgram(`${NODE_MIN.join(".")}.0`);
-  console.log(`The library and the portable demo on Node ${(await run([node, "--version"])).trim()}`);
-  await runFiles(tally, "oldest-node", libraryTests(), { env: SHORT, node, isConfined: true });
-}
-
 function recordDurations(): void {
   const ofRuns = ["test", "gate"].map(durationsPath).filter(existsSync).map(readDurations);
   const durations = Object.assign({}, ...ofRuns);
@@ -108,7 +101,6 @@ async function main() {
   // Earlier versions copy cargo's folder, so clippy must wait for them.
   await step("builds for the tests", () => run(preparing("builds")).then(() => "ready"));
   const linted = inSpareTime(Object.values(LINTS).map((command) => ["sh", "-c", command]));
-  await testOldestNode();
   await step("downloads for the tests", () => downloaded.then(() => "ready"));
   await runFiles(tally, "gate", files, { env: SHORT, isConfined: true });
   recordDurations();

@@ -1,6 +1,5 @@
 // The jobs of the slow suite. A job is one run of vitest: a file of test/nightly, or one of which the gate only runs a sample. The deep run
-// adds variants, which repeat tests with larger numbers, with the newest versions of other programs, with several workers, and with each
-// supported version of Node.
+// adds variants, which repeat tests with larger numbers, with the newest versions of other programs, and with several workers.
 import { StepError } from "../../scripts/steps.mjs";
 import { AREAS, areasOf, shortName } from "./areas.ts";
 import { sourcesOf, testFiles } from "./imports.ts";
@@ -13,8 +12,6 @@ export interface Job {
   /** below ROOT */
   file: string;
   env: Readonly<Record<string, string>>;
-  /** the major version that runs the test and Weft; absent: the one that runs this script */
-  node?: number;
 }
 
 /** The sizes of the deep run. The environment overrides them. In brackets: the size in other runs. */
@@ -34,7 +31,7 @@ export const DEEP_SIZES = {
   WEFT_LOSS_S: "600", // seconds of pings over links that drop plain packets (60)
 };
 
-const VARIANTS: readonly { name: string; files: RegExp; env?: Record<string, string>; node?: number }[] = [
+const VARIANTS: readonly { name: string; files: RegExp; env?: Record<string, string> }[] = [
   { name: "large", files: /^test\/(datapath|fuzz|kernel\/datapath|property|sim|unit\/wasm|vectors)\/|^test\/e2e\/acknowledged/ },
   {
     name: "newest",
@@ -48,11 +45,6 @@ const VARIANTS: readonly { name: string; files: RegExp; env?: Record<string, str
     name: `workers-${count}`,
     files: /^test\/(e2e|nightly)\/(datapath|flow-order|two-hosts|encrypted|esp-|service|mesh|macvlan|machines|path-mtu|replaced|crash)/,
     env: { WEFT_TEST_WORKERS: count },
-  })),
-  ...[22, 24, 26].map((node) => ({
-    name: `node-${node}`,
-    files: /^test\/((datapath|portable|unit\/tcp)\/|unit\/(store\/store|api\/server)\.|e2e\/(run|crash|service|events|encrypted)\.)/,
-    node,
   })),
 ];
 
@@ -70,7 +62,7 @@ export function allJobs(deep: boolean): Job[] {
     .filter((file) => file.startsWith("test/nightly/"))
     .map((file) => ({ name: shortName(file), variant: "", file, env: {} }));
   const whole = files.filter(isSampled).map((file) => ({ name: nameOf("whole", file), variant: "whole", file, env: {} }));
-  const variants = VARIANTS.flatMap(({ name, files: pattern, env = {}, node }) =>
+  const variants = VARIANTS.flatMap(({ name, files: pattern, env = {} }) =>
     files
       .filter((file) => pattern.test(file) && (deep || WITH_EVERY_DOCKER.test(file)))
       .map((file) => ({
@@ -78,7 +70,6 @@ export function allJobs(deep: boolean): Job[] {
         variant: name,
         file,
         env,
-        ...(node && { node }),
       })),
   );
   return [...plain, ...whole, ...variants];

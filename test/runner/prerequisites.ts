@@ -24,7 +24,7 @@ import { mockingTools } from "../support/programs/mocking-tools.ts";
 import { oauth2Proxy } from "../support/programs/oauth2-proxy.ts";
 import { oidcProvider } from "../support/programs/oidc-provider.ts";
 import { programClientsFolder } from "../support/programs/program-clients.ts";
-import { nodeProgram, otherRuntimes } from "../support/programs/runtimes.ts";
+import { oldNode, otherRuntimes } from "../support/programs/runtimes.ts";
 import { socketIoFolder } from "../support/programs/socket-io.ts";
 import { sshServer } from "../support/programs/ssh-server.ts";
 import { windowsSsh } from "../support/programs/windows-ssh.ts";
@@ -68,8 +68,9 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
   testcontainers: { name: "Testcontainers", seconds: 20, make: testcontainersFolder },
   "python-grpc": { name: "gRPC for Python", seconds: 20, make: pythonGrpcFolder },
   "windows-ssh": { name: "a stand-in for ssh.exe", seconds: 30, make: windowsSsh },
+  "old-node": { name: "a Node that is too old", seconds: 10, make: oldNode },
   wine: {
-    name: "Wine 10 and Windows' Node 24",
+    name: "Wine 10 and Windows' Node",
     seconds: 180,
     make: () => import("../support/windows/wine-system.ts").then(({ wineSystem }) => wineSystem()),
   },
@@ -114,12 +115,6 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
 };
 
 const MOBY: Prerequisite = { name: "the newest Docker (Go)", seconds: 600, make: buildMoby };
-
-export const nodeVersion = (major: number): Prerequisite => ({
-  name: `Node ${major}`,
-  seconds: 10,
-  make: () => nodeProgram(major),
-});
 
 const partner = (name: string, edition: string): Prerequisite => ({
   name: `${name} (${edition})`,

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { rmSync, writeFileSync } from "node:fs";
-import { delimiter, dirname, join } from "node:path";
+import { join } from "node:path";
 import { green, ROOT } from "../../scripts/steps.mjs";
 import { CONFINED } from "./confinement.ts";
 import { hostState, leftovers } from "./leftovers.ts";
@@ -25,8 +25,7 @@ export const durationsPath = (name: string): string => join(ROOT, `build/${name}
 /**
  * @param name of the report, build/NAME-report.json, which also has each test's duration
  * @param files below ROOT
- * @param how `words`: arguments for vitest. `prefix`: a command that starts it. `node`: the program that
- * runs it and Weft. `isConfined`: see confinement.ts
+ * @param how `words`: arguments for vitest. `prefix`: a command that starts it. `isConfined`: see confinement.ts
  */
 export async function runFiles(
   tally: Tally,
@@ -37,14 +36,12 @@ export async function runFiles(
     env = {},
     prefix = [],
     allowSkipped = false,
-    node,
     isConfined,
   }: {
     words?: readonly string[];
     env?: Record<string, string>;
     prefix?: readonly string[];
     allowSkipped?: boolean;
-    node?: string;
     isConfined: boolean;
   },
 ) {
@@ -56,13 +53,12 @@ export async function runFiles(
   writeFileSync(list, files.join(" "));
   const before = hostState();
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`, `--reporter=${DURATIONS_REPORTER}`];
-  const [program = "", ...argv] = [...prefix, node ?? process.execPath, VITEST, "run", ...reporters, ...words];
+  const [program = "", ...argv] = [...prefix, process.execPath, VITEST, "run", ...reporters, ...words];
   const child = spawn(program, argv, {
     cwd: ROOT,
     env: {
       ...process.env,
       ...env,
-      ...(node !== undefined && { PATH: `${dirname(node)}${delimiter}${process.env.PATH}` }),
       [CONFINED]: isConfined ? "1" : "0",
       WEFT_BUILT: "1",
       WEFT_TEST_RUN: runId,

@@ -3,9 +3,8 @@ import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { delimiter, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { ROOT } from "../../scripts/steps.mjs";
-import { nodeProgram } from "../support/programs/runtimes.ts";
 import type { Job } from "./jobs.ts";
 import { SLOW_FOLDER } from "./results.ts";
 import { killAll, leftBy, sweep } from "./sweep.ts";
@@ -21,7 +20,7 @@ export const logOf = (name: string, kind: (typeof KINDS)[number]) => join(SLOW_F
  * be made, and a signal that ends the job at once
  */
 export async function runJob(
-  { name, variant, file, env, node }: Job,
+  { name, variant, file, env }: Job,
   { options, lacks, signal }: { options: readonly string[]; lacks: readonly string[]; signal: AbortSignal },
 ): Promise<{ tests: number; seconds: number; failures: string[] }> {
   for (const kind of KINDS) mkdirSync(dirname(logOf(name, kind)), { recursive: true });
@@ -36,17 +35,14 @@ export async function runJob(
   const [report, pidFile] = [`${log}.json`, `${log}.pids`];
   rmSync(report, { force: true });
   writeFileSync(pidFile, "");
-  const programs = dirname(node === undefined ? process.execPath : await nodeProgram(node));
-  const PATH = node === undefined ? process.env.PATH : `${programs}${delimiter}${process.env.PATH}`;
   const reporters = ["--reporter=verbose", "--reporter=json", `--outputFile.json=${report}`];
   const output = openSync(log, "w");
   // It has a process group of its own, so that Ctrl-C doesn't reach it.
-  const child = spawn(join(programs, "node"), ["node_modules/vitest/vitest.mjs", "run", ...reporters, ...options, join(ROOT, file)], {
+  const child = spawn(process.execPath, ["node_modules/vitest/vitest.mjs", "run", ...reporters, ...options, join(ROOT, file)], {
     cwd: ROOT,
     env: {
       ...process.env,
       ...env,
-      PATH,
       NO_COLOR: "1",
       WEFT_BUILT: "1",
       WEFT_TEST_FILES: file,

@@ -14,7 +14,7 @@ import { Checkout } from "./checkout.ts";
 import type { Job } from "./jobs.ts";
 import { allJobs, DEEP_SIZES, runsAlone, selected } from "./jobs.ts";
 import { prerequisitesOf } from "./needs.ts";
-import { nodeVersion, prepare } from "./prerequisites.ts";
+import { prepare } from "./prerequisites.ts";
 import { runQueue } from "./queue.ts";
 import { DURATIONS, Results, SLOW_FOLDER } from "./results.ts";
 import { runJob } from "./run-job.ts";
@@ -116,7 +116,7 @@ async function main(): Promise<boolean> {
   const settings = options.deep && !options.list && !options.prepare ? deepSettings(options.resume === true) : {};
   const weighed = wanted.map((job) => {
     const env = { ...process.env, ...settings, ...job.env };
-    const prerequisites = [...prerequisitesOf(job.file, env), ...(job.node === undefined ? [] : [nodeVersion(job.node)])];
+    const prerequisites = prerequisitesOf(job.file, env);
     const known = { seconds: durations[job.name] ?? USUAL_S, alone: runsAlone(job), code: checkout.codeOf(job.file, env) };
     return { ...job, env: { ...settings, ...job.env }, prerequisites, ...known };
   });

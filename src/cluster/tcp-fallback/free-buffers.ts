@@ -4,7 +4,7 @@
 /** Smaller ones aren't worth the call, and may be part of Node's pool. */
 const LEAST_BYTES = 8192;
 
-/** Nobody may use them afterwards. Views that share their buffer with others are left to V8, as Node 24's reads are. */
+/** Nobody may use them afterwards. Views that share their buffer with others are left to V8. */
 export function freeBuffers(views: readonly Uint8Array[]): void {
   if (process.versions.bun !== undefined || process.versions.deno !== undefined) return;
   for (const { buffer, length } of views) {

@@ -14,7 +14,6 @@ export const unixSockets: Channels = {
   areUnixSockets: true,
 
   checkPath(path, setting) {
-    // Node 20 would shorten a longer path without a word.
     if (Buffer.byteLength(path) > SOCKET_PATH_MAX)
       throw invalidArgument(
         `socket path ${path} is too long: a Unix socket's path has at most ${SOCKET_PATH_MAX} bytes; use a shorter ${setting}`,

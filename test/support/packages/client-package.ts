@@ -11,7 +11,7 @@ export interface ClientProject {
   readonly tarball: string;
   /** The command that npm has linked. */
   readonly weft: string;
-  /** The script behind it, for another Node. */
+  /** The script behind it. */
   readonly script: string;
 }
 

@@ -4,15 +4,12 @@ import { join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { run } from "../../../scripts/steps.mjs";
 import { ROOT } from "../../../src/base/paths.ts";
-import { nodeProgram } from "../programs/runtimes.ts";
 
 export type Manager = "npm" | "pnpm" | "yarn";
 
 const NPM_VERSION = "12.2.3";
 const PNPM_VERSION = "12.31.0";
 const YARN_VERSION = "4.19.0";
-/** npm 12 refuses the older releases of Node 22. */
-const NODE_MAJOR = 26;
 
 /** Returns the path of a program in a package. */
 async function unpacked(name: string, version: string, program: string): Promise<string> {
@@ -26,7 +23,7 @@ async function unpacked(name: string, version: string, program: string): Promise
 /** Returns the paths of the programs. Yarn is one file, which runs on all systems. */
 export async function packageManagers(): Promise<Readonly<Record<Manager | "npx" | "node" | "pnpm.exe", string>>> {
   return {
-    node: await nodeProgram(NODE_MAJOR),
+    node: process.execPath,
     npm: await unpacked("npm", NPM_VERSION, "bin/npm-cli.js"),
     npx: await unpacked("npm", NPM_VERSION, "bin/npx-cli.js"),
     pnpm: await unpacked(`@pnpm/exe.linux-${process.arch}`, PNPM_VERSION, "pnpm"),

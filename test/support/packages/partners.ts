@@ -72,7 +72,7 @@ export const PARTNERS = {
     "postfix",
     "dnsmasq-base",
     "busybox-static",
-    "libatomic1", // for Node 26
+    "libatomic1", // for Node
   ),
   visitors: both("curl", "libnss3-tools"),
   wireguard: both("wireguard-go", "wireguard-tools", "socat"),

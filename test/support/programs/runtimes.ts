@@ -22,8 +22,8 @@ async function installed(name: string, version: string, program: string) {
   return join(folder, "node_modules", name, program);
 }
 
-/** @param version a major one, or a whole one */
-export const nodeProgram = (version: number | string) => installed(NODE, String(version), "bin/node");
+/** A Node that Weft refuses. It knows neither `using` nor TypeScript. */
+export const oldNode = () => installed(NODE, "18.20.8", "bin/node");
 
 /** Bun 1.3 ignores agents. */
 export const otherRuntimes = async () => ({

@@ -28,7 +28,7 @@ wait
 exit $code`;
 
 /**
- * Debian 12's wine is too old for Node 22. This runs its arguments with the programs of the system in $0, but with the machine's files.
+ * Debian 12's wine is too old for Node. This runs its arguments with the programs of the system in $0, but with the machine's files.
  * The server's socket goes to /run/user, and so into the laptop's home, because this wineserver crashes with TMPDIR.
  */
 const WITH_NEWER_WINE = `

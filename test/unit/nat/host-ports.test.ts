@@ -77,7 +77,7 @@ it("leaves a port to the container's engine, unless another program has it", () 
 
 /** Starts a program of this name that listens at two ports of 127.9.9.7, the second one by UDP too. */
 async function listening(program: string): Promise<ChildProcess> {
-  // From Node 24, the name of its file doesn't show in /proc/PID/comm.
+  // The name of Node's file doesn't show in /proc/PID/comm.
   const code = `process.title = "${program}";
     const { createServer } = require("node:net");
     createServer().listen(29_009, "127.9.9.7", () => createServer().listen(29_010, "127.9.9.7", () =>

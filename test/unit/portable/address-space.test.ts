@@ -36,7 +36,7 @@ const VISIT = `const host = await start();
   await host.close();`;
 
 it("names the limit if a host doesn't fit, and a flag with which it does", async () => {
-  // Under a very low limit, newer versions of Node set the flag by themselves.
+  // Under a very low limit, Node sets the flag by itself.
   const { stdout } = await runWithin(
     40,
     `const hosts = [];

@@ -184,8 +184,7 @@ it("keeps no store of the calls that started a host, its programs and their traf
   function asUser<T>(name: string, work: () => Promise<T>): Promise<T> {
     const store = {};
     stores.set(name, new WeakRef(store));
-    // Before Node 24, a promise keeps the store that it was created with.
-    return new Promise((done, fail) => users.run(store, () => void work().then(done, fail)));
+    return users.run(store, work);
   }
   const api = await asUser("startHost", () => host());
   await asUser("a call", () => api.network.create({ name: "lab", internal: true }));

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
-import { changedDoorFiles, libraryTests, SHIPPED_CADDY_TESTS } from "../../runner/gate-extras.ts";
+import { changedDoorFiles, SHIPPED_CADDY_TESTS } from "../../runner/gate-extras.ts";
 import { needsOf } from "../../runner/needs.ts";
 import { suiteOf } from "../../runner/suites.ts";
 import { temporaryFolder } from "../../support/folders.ts";
@@ -34,11 +34,6 @@ it("finds committed, uncommitted and new files of Caddy's recipe and the door, a
 
 it("has the shipped Caddy in its tests and in the journey", () => {
   for (const file of [...SHIPPED_CADDY_TESTS, "test/e2e/journey.test.ts"]) expect(needsOf(file)).toContain("caddy-package");
-});
-
-it("runs the demo and a program's fetch on the oldest Node, with what `npm test` has built", () => {
-  expect(libraryTests()).toEqual(expect.arrayContaining(["test/portable/demo.test.ts", "test/portable/programs-fetch.test.ts"]));
-  expect(libraryTests().filter((file) => suiteOf(file) !== "quick")).toEqual([]);
 });
 
 it("guards the firewall", () => {

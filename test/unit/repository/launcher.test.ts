@@ -1,4 +1,4 @@
-// bin/weft: how it starts Node, and one sentence that says what is needed if Node is missing or too old.
+// bin/weft: how it starts Node, and one sentence that says what is needed if Node is missing.
 // @needs linux bundle
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -19,7 +19,7 @@ it("says that PATH has no Node", () => {
   const { status, stderr } = spawnSync(join(ROOT, "bin/weft"), ["--version"], { encoding: "utf8", env: { PATH: folder } });
   expect([status, stderr]).toEqual([
     1,
-    `weft needs Node 22.19 or newer, and there is no node in PATH=${folder}; \`sudo env "PATH=$PATH" weft ...\` has sudo keep yours\n`,
+    `weft needs Node 26 or newer, and there is no node in PATH=${folder}; \`sudo env "PATH=$PATH" weft ...\` has sudo keep yours\n`,
   ]);
 });
 
@@ -34,14 +34,6 @@ it("follows links to itself with the readlink of an older macOS, which lacks -f"
   const env = { PATH: `${place}/old:${process.env.PATH}`, WEFT_HOST: "db-1" };
   const { stdout, stderr } = spawnSync("./weft", ["ps"], { cwd: place, encoding: "utf8", env });
   expect([stdout, stderr]).toEqual([expect.stringContaining(` -- ${ROOT}/bin/start.cjs ps\n`), ""]);
-});
-
-it.each(["10.24.1", "20.20.2", "22.18.0"])("says that Node %s is too old", (version) => {
-  const program = `
-    Object.defineProperty(process, "versions", { value: { node: ${JSON.stringify(version)} } });
-    require(${JSON.stringify(join(ROOT, "bin/start.cjs"))});`;
-  const { status, stderr } = spawnSync(process.execPath, ["-e", program], { encoding: "utf8" });
-  expect([status, stderr]).toEqual([1, `weft needs Node 22.19 or newer: ${process.execPath} is ${version}\n`]);
 });
 
 it("leaves the root certificates to the daemon, and limits its memory", () => {

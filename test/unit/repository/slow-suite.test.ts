@@ -37,7 +37,7 @@ describe("the choice of files", () => {
 
   it("has files in each variant of the deep run, and no name twice", () => {
     const deep = allJobs(true);
-    const variants = ["", "whole", "large", "newest", "moby", "workers-2", "workers-4", "node-22", "node-24", "node-26"];
+    const variants = ["", "whole", "large", "newest", "moby", "workers-2", "workers-4"];
     expect([...new Set(deep.map(({ variant }) => variant))]).toEqual(variants);
     expect(new Set(namesOf(deep)).size).toBe(deep.length);
   });
