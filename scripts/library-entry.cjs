@@ -13,12 +13,12 @@ const BUNDLED =
 // In a bundle that is an ES module, `require` may not work either.
 if (typeof __dirname === "undefined") throw new Error(BUNDLED);
 
+require("../bin/node-version.cjs").throwIfOld();
+
 const { existsSync } = require("node:fs");
 const { join } = require("node:path");
 
 if (!existsSync(join(__dirname, "library.entry.cjs"))) throw new Error(BUNDLED);
-
-require("../bin/node-version.cjs").throwIfOld();
 
 /** What the library loads. An installation may lack some of these. */
 const FILES = {

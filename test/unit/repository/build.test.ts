@@ -21,7 +21,8 @@ class Checkout {
 
   constructor() {
     cpSync(join(ROOT, "scripts"), join(this.root, "scripts"), { recursive: true });
-    this.write("package.json", '{ "type": "module" }');
+    cpSync(join(ROOT, "bin/node-version.cjs"), join(this.root, "bin/node-version.cjs"));
+    this.write("package.json", '{ "type": "module", "engines": { "node": ">=26" } }');
     for (const name of ["package-lock.json", "node_modules/.package-lock.json"]) this.write(name, '{ "packages": {} }');
     for (const path of ALL_STAGES.flatMap(({ outputs }) => outputs)) this.write(path, "");
     // The stages start `node`, which is the only program in PATH.
