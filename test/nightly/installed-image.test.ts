@@ -6,6 +6,7 @@ import { OLD_CPU, wrapNode } from "../support/failures/old-cpu.ts";
 import { diagnosedIn } from "../support/status.ts";
 import { installationJourney, WAITING } from "../support/stock/installation-journey.ts";
 import { BY_COMPOSE } from "../support/stock/installations.ts";
+import { FOR_NODE } from "../support/stock/stock-systems.ts";
 
 installationJourney(BY_COMPOSE, (machine, expectShop) => {
   it("has the fast path, and says how to write a project's files without the host's command", async () => {
@@ -55,6 +56,7 @@ installationJourney(BY_COMPOSE, (machine, expectShop) => {
 
   it("keeps the Debian package from being installed beside it", async () => {
     const [weft] = await machine().copyPackages();
+    await machine().install(...FOR_NODE);
     expect((await machine().type(`sudo dpkg --unpack ${weft}`)).output).toContain("already runs in a container");
   });
 

@@ -7,6 +7,7 @@ import { earlierPackage, earlierWeft } from "../support/packages/earlier.ts";
 import { INTERNET, StockLan } from "../support/stock/stock-lan.ts";
 import { StockMachine } from "../support/stock/stock-machine.ts";
 import { warningsOf } from "../support/stock/stock-projects.ts";
+import { FOR_NODE } from "../support/stock/stock-systems.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 900_000 });
 
@@ -68,6 +69,7 @@ it("work under 0.7.0", expectAsBefore);
 
 it("work as before after the upgrade, with a warning for each old rule", async () => {
   const [weft] = await host.copyPackages();
+  await host.install(...FOR_NODE);
   await host.must(`sudo dpkg --install ${weft}`);
   await expectWarnings();
   await expectAsBefore();

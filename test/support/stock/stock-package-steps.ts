@@ -54,6 +54,7 @@ export function packageSteps(system: () => Promise<string>): void {
     await host.must("apt-get", "install", "--yes", "--no-install-recommends", host.give(deb));
     expect((await host.run("dpkg-query", "--show", "nodejs")).code).not.toBe(0);
     expect(await host.must("/usr/lib/weft/bin/node", "--version")).toBe(`v${NODE}`);
+    expect(await host.must("dpkg-query", "--status", "weft")).toContain("\nPre-Depends: libatomic1\n");
     expect(await host.must("systemctl", "is-active", "weft.service", "weft.socket")).toBe("active\nactive");
     expect(await host.must("weft", "status")).toMatch(/^state +serving/);
   });
