@@ -12,7 +12,6 @@
 
 mod away;
 mod daemon;
-mod json;
 
 use std::env;
 use std::io::{self, Read, Write};
@@ -21,9 +20,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use daemon::{Answer, Failure};
-use json::{field, quoted};
+use serde_json::{Value, json};
 
-const VERSIONS: &str = r#"["0.3.0","0.3.1","0.4.0","1.0.0","1.1.0"]"#;
+const VERSIONS: [&str; 5] = ["0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
 const NEWEST: &str = "1.1.0";
 const DEFAULT_SOCKET: &str = "/run/weft/weft.sock";
 const START_PATIENCE: Duration = Duration::from_secs(20);
@@ -49,20 +48,30 @@ struct Order {
 impl Order {
     /// `repeated`: the daemon may have done it already, but its answer was lost.
     fn body(&self, repeated: bool) -> String {
-        let mut body = format!("{{\"command\":{},\"repeated\":{repeated}", quoted(&self.command));
+        let mut body = json!({ "command": self.command, "repeated": repeated, "config": self.config });
         for (name, value) in &self.fields {
-            body += &format!(",\"{name}\":{}", quoted(value));
+            body[name] = json!(value);
         }
-        body + &format!(",\"config\":{}}}", quoted(&self.config))
+        body.to_string()
+    }
+
+    /// Returns a string of the configuration. If that isn't JSON, the daemon says what is wrong with it.
+    fn setting(&self, name: &str) -> Option<String> {
+        let config: Value = serde_json::from_str(&self.config).ok()?;
+        config[name].as_str().map(str::to_owned)
+    }
+
+    /// The version of CNI in which the runtime expects the answer.
+    fn version(&self) -> String {
+        self.setting("cniVersion").unwrap_or(NEWEST.into())
     }
 
     /// The error in the protocol's format.
     fn refusal(&self, code: u32, message: &str) -> String {
         if self.route == "/netavark" {
-            return format!("{{\"error\":{}}}", quoted(message));
+            return json!({ "error": message }).to_string();
         }
-        let version = field(&self.config, "cniVersion").unwrap_or(NEWEST.into());
-        format!("{{\"cniVersion\":{},\"code\":{code},\"msg\":{}}}", quoted(&version), quoted(message))
+        json!({ "cniVersion": self.version(), "code": code, "msg": message }).to_string()
     }
 }
 
@@ -105,7 +114,7 @@ fn run() -> Result<String, String> {
         return Err(order.refusal(BAD_ENVIRONMENT, &format!("CNI_COMMAND is missing: {remedy}")));
     }
     if order.command == "info" && order.route == "/netavark" {
-        return Ok(format!("{{\"version\":\"{}\",\"api_version\":\"1.0.0\"}}", env!("CARGO_PKG_VERSION")));
+        return Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "api_version": "1.0.0" }).to_string());
     }
     let mut config = Vec::new();
     if let Err(error) = io::stdin().read_to_end(&mut config) {
@@ -113,15 +122,14 @@ fn run() -> Result<String, String> {
     }
     order.config = String::from_utf8_lossy(&config).into_owned();
     if order.command == "VERSION" {
-        let version = field(&order.config, "cniVersion").unwrap_or(NEWEST.into());
-        return Ok(format!("{{\"cniVersion\":{},\"supportedVersions\":{VERSIONS}}}", quoted(&version)));
+        return Ok(json!({ "cniVersion": order.version(), "supportedVersions": VERSIONS }).to_string());
     }
-    let api = field(&order.config, "socket").or(env::var("WEFT_SOCKET").ok()).unwrap_or(DEFAULT_SOCKET.into());
+    let api = order.setting("socket").or(env::var("WEFT_SOCKET").ok()).unwrap_or(DEFAULT_SOCKET.into());
     let folder = Path::new(api.trim_start_matches("unix:")).parent().unwrap_or(Path::new("/")).to_path_buf();
     if order.command == "DEL" {
         // It needs nothing more, and must succeed however long the configuration is.
-        order.config = field(&order.config, "cniVersion")
-            .map_or("{}".to_owned(), |version| format!("{{\"cniVersion\":{}}}", quoted(&version)));
+        let short = order.setting("cniVersion").map_or(json!({}), |version| json!({ "cniVersion": version }));
+        order.config = short.to_string();
     }
     ask(&order, &folder)
 }

@@ -10,9 +10,6 @@
 // Both programs talk to the daemon in the same way.
 #[path = "../cni/daemon.rs"]
 mod daemon;
-#[path = "../cni/json.rs"]
-#[allow(dead_code, reason = "nothing is read here")]
-mod json;
 
 use std::env;
 use std::fs;
@@ -25,7 +22,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use daemon::{Answer, Failure};
-use json::quoted;
+use serde_json::json;
 
 /// Docker gives up after 30 s.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -131,10 +128,9 @@ fn answer(request: &Request, daemon: &Path) -> Answer {
             thread::sleep(PAUSE);
             continue;
         }
-        let message =
-            quoted(&format!("Weft's daemon doesn't answer: {reason}: `systemctl status weft` on this node shows why"));
+        let message = format!("Weft's daemon doesn't answer: {reason}: `systemctl status weft` on this node shows why");
         let field = if request.path.starts_with("/IpamDriver.") { "Error" } else { "Err" };
-        return Answer { status: 200, body: format!("{{\"{field}\":{message}}}") };
+        return Answer { status: 200, body: json!({ field: message }).to_string() };
     }
 }
 
