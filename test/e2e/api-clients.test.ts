@@ -1,39 +1,16 @@
-// The programs in examples/api with a real daemon. Node's runs always. The others run on machines where the commands at their top have
-// prepared them, because a test installs nothing.
-import { existsSync, readFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+// The programs in examples/api with a real daemon, each prepared by the commands at its top. Compiling grpcurl takes too long for the
+// gate, so test/nightly/portable-api-clients.test.ts runs that example.
+// @needs example:node example:python example:go
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../../src/base/paths.ts";
 import { Daemon } from "../support/daemon.ts";
 import { execute, Lab, type Outcome } from "../support/hosts.ts";
+import { API_EXAMPLES, type ApiExample, apiExample } from "../support/programs/api-examples.ts";
 
 const EXAMPLES = join(ROOT, "examples/api");
-
-interface Client {
-  readonly name: string;
-  readonly argv: readonly string[];
-  /** Files in its folder, and programs in PATH. */
-  readonly needs: readonly string[];
-}
-
-const CLIENTS: readonly Client[] = [
-  { name: "node", argv: [process.execPath, "client.js"], needs: [] },
-  { name: "python", argv: [".venv/bin/python", "client.py"], needs: [".venv/bin/python", "weft/v1"] },
-  { name: "go", argv: ["./weft-client"], needs: ["weft-client"] },
-  { name: "grpcurl", argv: ["./client.sh"], needs: ["grpcurl", "jq"] },
-];
-
-const PLACES = (process.env.PATH ?? "").split(delimiter);
-
-const lacks = ({ name, needs }: Client): string[] =>
-  needs.filter((need) => ![join(EXAMPLES, name), ...PLACES].some((place) => existsSync(join(place, need))));
-
-const ready = CLIENTS.filter((client) => {
-  const missing = lacks(client);
-  if (missing.length > 0)
-    console.log(`examples/api/${client.name} is not tested: no ${missing.join(", no ")}; the top of the example says how to get it`);
-  return missing.length === 0;
-});
+const CLIENTS: readonly { name: ApiExample }[] = [{ name: "node" }, { name: "python" }, { name: "go" }];
 
 const lab = new Lab();
 let daemon: Daemon;
@@ -43,15 +20,12 @@ beforeAll(async () => {
 });
 afterAll(() => lab.dispose());
 
-function run({ name, argv }: Client): Promise<Outcome> {
-  const inFolder = ["sh", "-c", 'cd "$0" && exec "$@"', join(EXAMPLES, name)];
-  return execute([...inFolder, ...argv, daemon.socket]);
-}
+const run = async (name: ApiExample): Promise<Outcome> => await execute([...(await apiExample(name)), daemon.socket]);
 
-describe.each(ready)("the example for $name", (client) => {
+describe.each(CLIENTS)("the example for $name", ({ name }) => {
   it("prints networks and an address, and leaves nothing behind", async () => {
     const before = await daemon.state();
-    expect(await run(client)).toEqual({
+    expect(await run(name)).toEqual({
       code: 0,
       stdout: expect.stringMatching(/^network: bridge\nnetwork: host\nnetwork: none\naddress: 10\.56\.\d+\.2\/20\n$/),
       stderr: "",
@@ -61,7 +35,7 @@ describe.each(ready)("the example for $name", (client) => {
 
   it("shows the daemon's error", async () => {
     await daemon.must("network", "create", "example");
-    const { code, stderr } = await run(client);
+    const { code, stderr } = await run(name);
     expect(code).not.toBe(0);
     expect(stderr).toContain("network with name example already exists");
     await daemon.must("network", "rm", "example"); // the program has left the network of another alone
@@ -71,4 +45,9 @@ describe.each(ready)("the example for $name", (client) => {
 it("the example for Node names the versions that are tested", () => {
   const [product, example] = [ROOT, join(EXAMPLES, "node")].map((folder) => JSON.parse(readFileSync(join(folder, "package.json"), "utf8")));
   expect(product.devDependencies).toMatchObject(example.dependencies);
+});
+
+it("knows each example in the folder", () => {
+  // test/nightly/client-package.test.ts and docker-testcontainers.test.ts run the two that are tests themselves.
+  expect(readdirSync(EXAMPLES).sort()).toEqual([...API_EXAMPLES, "testcontainers", "vitest"].sort());
 });

@@ -15,9 +15,10 @@ import { composePackages, dockerPackages } from "../support/oracle/packages.ts";
 import type { Edition, PartnerName } from "../support/packages/partners.ts";
 import { LATEST_RELEASE } from "../support/packages/releases.ts";
 import { pythonGrpcFolder, testcontainersFolder } from "../support/programs/api-clients.ts";
+import { API_EXAMPLES, apiExample } from "../support/programs/api-examples.ts";
 import { bundlersFolder } from "../support/programs/bundlers.ts";
 import { etcdServer } from "../support/programs/etcd-server.ts";
-import { acmeProgram, cniTool, grpcurlFolder, oldestCaddy, policyOracle } from "../support/programs/go-programs.ts";
+import { acmeProgram, cniTool, oldestCaddy, policyOracle } from "../support/programs/go-programs.ts";
 import { gvproxy } from "../support/programs/gvproxy.ts";
 import { conformancePrograms, flannel, kubernetesNode, kubernetesPrograms } from "../support/programs/kubernetes-node.ts";
 import { mockingTools } from "../support/programs/mocking-tools.ts";
@@ -93,7 +94,6 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
     make: () => import("../support/packages/caddy-package.ts").then(({ caddyPackage }) => caddyPackage()),
   },
   cnitool: { name: "cnitool (Go)", seconds: 20, make: cniTool },
-  grpcurl: { name: "grpcurl (Go)", seconds: 90, make: grpcurlFolder },
   gvproxy: { name: "gvproxy (Go)", seconds: 90, make: gvproxy },
   "weft-acme": { name: "weft-acme (Go)", seconds: 40, make: acmeProgram },
   "oldest-caddy": { name: "the oldest Caddy (Go)", seconds: 240, make: oldestCaddy },
@@ -156,6 +156,12 @@ const WITH_VALUE: Readonly<Record<string, (value: string, env: Environment) => P
       make: () => import("../support/apps/images.ts").then(({ imageFolder }) => imageFolder(name as ImageName)),
     },
   ],
+  example(value) {
+    const name = API_EXAMPLES.find((one) => one === value);
+    if (name === undefined) return undefined;
+    const seconds = name === "go" || name === "grpcurl" ? 90 : 20;
+    return [{ name: `the API's example for ${name}`, seconds, make: () => apiExample(name) }];
+  },
 };
 
 /** @returns undefined: there is no such word */

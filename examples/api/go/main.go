@@ -4,7 +4,8 @@
 //
 //	apt-get install protobuf-compiler
 //	go install tool
-//	go generate && go build && ./weft-client [SOCKET]
+//	go generate && go build
+//	./weft-client [SOCKET]
 package main
 
 import (
@@ -21,7 +22,7 @@ import (
 	weftv1 "example.com/weft-client/weft/v1"
 )
 
-//go:generate protoc -I ../../../proto --go_out=. --go-grpc_out=. weft/v1/network.proto weft/v1/endpoint.proto weft/v1/sandbox.proto
+//go:generate sh -c "protoc -I ../../../proto --go_out=. --go-grpc_out=. ../../../proto/weft/v1/*.proto"
 
 func run(ctx context.Context, connection *grpc.ClientConn) (err error) {
 	networks := weftv1.NewNetworkServiceClient(connection)

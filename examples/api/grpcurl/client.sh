@@ -1,7 +1,11 @@
 #!/bin/sh
 # Lists networks, connects a new sandbox to a new network, prints its address, and removes both. Needs grpcurl 1.9 and jq.
 #
-#   go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4 && ./client.sh [SOCKET]
+# In this folder, with $(go env GOPATH)/bin in PATH:
+#
+#   apt-get install jq
+#   go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
+#   ./client.sh [SOCKET]
 set -eu
 socket=${1:-/run/weft/weft.sock}
 

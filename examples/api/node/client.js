@@ -1,6 +1,9 @@
 // Lists networks, connects a new sandbox to a new network, prints its address, and removes both.
 //
-// In this folder: npm install && node client.js [SOCKET]
+// In this folder:
+//
+//   npm install
+//   node client.js [SOCKET]
 import { fileURLToPath } from "node:url";
 import { credentials, loadPackageDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";

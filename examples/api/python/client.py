@@ -2,6 +2,7 @@
 
 In this folder:
 
+    apt-get install python3-venv
     python3 -m venv .venv && .venv/bin/pip install -r requirements.txt
     .venv/bin/python -m grpc_tools.protoc -I ../../../proto --python_out=. --grpc_python_out=. ../../../proto/weft/v1/*.proto
     .venv/bin/python client.py [SOCKET]

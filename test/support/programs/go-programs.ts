@@ -1,7 +1,6 @@
 // Builds programs of others that tests need and Debian doesn't have. Go builds them under build/partners. Nothing is installed.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { debianPackages } from "../../../scripts/setup.ts";
 import { ROOT, run, StepError } from "../../../scripts/steps.mjs";
 import { hasGo } from "../oracle/engines.ts";
 
@@ -34,21 +33,11 @@ export async function acmeProgram() {
 
 /** Returns the path of CNI's own client. */
 export async function cniTool() {
-  const version = "v1.2.3";
+  const version = "v1.3.1";
   const folder = join(FOLDER, `cnitool-${version}`);
   const install = ["install", `github.com/containernetworking/cni/cnitool@${version}`];
   if (!existsSync(join(folder, "cnitool"))) await go("cnitool", install, { env: { GOBIN: folder } });
   return join(folder, "cnitool");
-}
-
-/** Returns a folder with the grpcurl that examples/api/grpcurl names, and installs the jq that it needs too. */
-export async function grpcurlFolder() {
-  const version = "v1.9.4";
-  const folder = join(FOLDER, `grpcurl-${version}`);
-  const install = ["install", `github.com/fullstorydev/grpcurl/cmd/grpcurl@${version}`];
-  await debianPackages({ jq: "jq" });
-  if (!existsSync(join(folder, "grpcurl"))) await go("grpcurl", install, { env: { GOBIN: folder } });
-  return folder;
 }
 
 /** Returns the path of an evaluator of policies that others wrote. Its source is in the checkout, so Go decides whether to build again. */
