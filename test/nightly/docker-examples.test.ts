@@ -55,11 +55,10 @@ it("knows which test runs each of the other examples", () => {
     "agent.sh": "e2e/limits",
     api: "e2e/api-clients",
     faults: "nightly/fault-examples",
+    lima: "nightly/installed-lima",
     "wireguard.sh": "nightly/forward-wireguard",
   };
-  // Lima needs a Mac.
-  for (const name of ALL.filter((one) => !one.endsWith(".yml") && one !== "lima"))
-    expect(read(`test/${tests[name]}.test.ts`)).toContain(`examples/${name}`);
+  for (const name of ALL.filter((one) => !one.endsWith(".yml"))) expect(read(`test/${tests[name]}.test.ts`)).toContain(`examples/${name}`);
 });
 
 it.each(FILES)(
