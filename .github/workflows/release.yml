@@ -24,11 +24,11 @@ jobs:
     outputs:
       url: ${{ steps.pages.outputs.base_url }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - id: pages
-        uses: actions/configure-pages@v5
+        uses: actions/configure-pages@v6
       - run: sudo apt-get update && sudo apt-get install --yes apt-utils
       - run: node scripts/publish-files.ts --check --tag "$GITHUB_REF_NAME" --url "$URL"
         env:
@@ -60,13 +60,13 @@ jobs:
     permissions:
       contents: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/in-debian
         with:
           run: npm run release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build/release
@@ -79,13 +79,13 @@ jobs:
     permissions:
       contents: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/in-debian
         with:
           run: npm run site -- --url '${{ needs.check.outputs.url }}' --repository '${{ github.server_url }}/${{ github.repository }}' --out build/site
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: site
           path: build/site
@@ -99,14 +99,14 @@ jobs:
     permissions:
       contents: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: build/release
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: site
           path: build/site
@@ -115,7 +115,7 @@ jobs:
         env:
           URL: ${{ needs.check.outputs.url }}
           WEFT_SIGNING_KEY: ${{ secrets.WEFT_SIGNING_KEY }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: signed
           path: |
@@ -134,7 +134,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: signed
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "Weft ${GITHUB_REF_NAME#v}" --notes-file notes.md assets/*
@@ -166,10 +166,10 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: signed
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26 # its npm has trusted publishing
       # Provenance needs the repository's address in the package, whose bytes must be the same wherever it is built.

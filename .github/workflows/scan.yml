@@ -19,7 +19,7 @@ jobs:
       matrix:
         dependencies: [go, rust, npm]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/in-debian

@@ -26,12 +26,12 @@ jobs:
     env:
       SCRIPT: ${{ (inputs.deep || github.event.schedule == '17 2 * * 0') && 'nightly' || 'slow' }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
       - name: Keep Kubernetes, which takes longest to build
-        uses: actions/cache@v4
+        uses: actions/cache@v6
         with:
           path: build/kubernetes
           key: kubernetes-${{ env.SCRIPT }}-${{ matrix.shard }}-${{ hashFiles('test/support/programs/kubernetes-node.ts', 'test/support/kubernetes/**/*.go', 'test/support/kubernetes/go.*', 'test/support/flannel/**') }}
@@ -47,7 +47,7 @@ jobs:
           run: npm run ${{ env.SCRIPT }} -- --shard ${{ matrix.shard }}/${{ strategy.job-total }}
       - name: Keep the logs of failures
         if: failure() || cancelled()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: slow-${{ matrix.shard }}
           path: |
