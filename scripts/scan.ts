@@ -6,7 +6,7 @@ import { onPath } from "./on-path.mjs";
 import { ACME_SOURCE, BUILD_TAGS, CADDY, download, GO } from "./release/caddy.ts";
 import { bold, ROOT, report, run, StepError, step } from "./steps.mjs";
 
-const GOVULNCHECK = "golang.org/x/vuln/cmd/govulncheck@v1.10.0";
+const GOVULNCHECK = "golang.org/x/vuln/cmd/govulncheck@v1.11.0";
 const CARGO_AUDIT = "cargo-audit@0.23.0";
 
 /** Shows the scanner's output, and reports whether it has succeeded. */

@@ -8,7 +8,7 @@ import { ROOT } from "../../../src/base/paths.ts";
 export type Manager = "npm" | "pnpm" | "yarn";
 
 const NPM_VERSION = "12.2.3";
-const PNPM_VERSION = "12.31.0";
+const PNPM_VERSION = "12.32.0";
 const YARN_VERSION = "4.19.0";
 
 /** Returns the path of a program in a package. */

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { ROOT, run } from "../../../scripts/steps.mjs";
 
-const VERSION = "9.17.0";
+const VERSION = "9.18.0";
 
 /** Returns the path of its main module. */
 export async function oidcProvider() {

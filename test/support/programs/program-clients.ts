@@ -7,16 +7,16 @@ import { ROOT, run } from "../../../scripts/steps.mjs";
 const PACKAGES = [
   "pg@8.23.1",
   "mysql2@3.27.0",
-  "ssh2@2.0.0",
+  "ssh2@2.1.0",
   "ws@8.23.4",
   "axios@1.23.0",
   "redis@6.4.0",
   "ioredis@6.2.0",
   "@grpc/grpc-js@1.14.7",
-  "prisma@7.2.0",
-  "@prisma/client@7.2.0",
-  "@prisma/adapter-pg@7.2.0",
-  "fastify@5.12.10",
+  "prisma@7.10.1",
+  "@prisma/client@7.10.1",
+  "@prisma/adapter-pg@7.10.1",
+  "fastify@5.12.13",
 ];
 
 /** Returns a folder whose node_modules has them. */

@@ -29,5 +29,5 @@ export const oldNode = () => installed(NODE, "18.20.8", "bin/node");
 export const otherRuntimes = async () => ({
   "Bun 1.3": [await installed(BUN, "1.3.11", "bin/bun")],
   "Bun 1.5": [await installed(BUN, "1.5.0", "bin/bun")],
-  "Deno 2.9": [await installed(`@deno/linux-${process.arch}-glibc`, "2.9.6", "deno"), "run", "--allow-all"],
+  "Deno 2.9": [await installed(`@deno/linux-${process.arch}-glibc`, "2.9.11", "deno"), "run", "--allow-all"],
 });

@@ -3,7 +3,7 @@ import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, run } from "../../../scripts/steps.mjs";
 
-const VERSION = "4.8.1";
+const VERSION = "4.8.4";
 
 /** Returns a folder from which `require` finds socket.io and socket.io-client. */
 export async function socketIoFolder() {
