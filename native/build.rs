@@ -14,18 +14,18 @@ fn main() {
 fn compile_kernel_programs(name: &str) {
     let source = format!("bpf/{name}.c");
     let object = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR")).join(format!("{name}.o"));
+    // Releases and tests use clang-19, so it comes first. scripts/setup.ts chooses in the same way.
+    let clang = if Command::new("clang-19").arg("--version").output().is_ok() { "clang-19" } else { "clang" };
     // Newer versions of clang have other defaults for -mcpu. -fno-ident leaves out clang's version.
-    let status = Command::new("clang")
-        .args(["--target=bpfel", "-mcpu=v1", "-O2", "-g0", "-fno-ident", "-Wall", "-Wextra", "-Werror"])
-        // C23, by the name that Debian 12's clang knows.
-        .arg("-std=gnu2x")
+    let status = Command::new(clang)
+        .args(["--target=bpfel", "-mcpu=v1", "-std=gnu23", "-O2", "-g0", "-fno-ident", "-Wall", "-Wextra", "-Werror"])
         .args(["-isystem/usr/include/x86_64-linux-gnu", "-isystem/usr/include/aarch64-linux-gnu"])
         .args(["-c", &source, "-o"])
         .arg(&object)
         .status();
     match status {
         Ok(status) if status.success() => {}
-        Ok(status) => panic!("clang can't compile native/{source}: {status}"),
-        Err(error) => panic!("clang can't be run ({error}): install it, on Debian by `apt-get install clang`"),
+        Ok(status) => panic!("{clang} can't compile native/{source} ({status}): it needs clang 18 or newer"),
+        Err(error) => panic!("clang can't be run ({error}): install it, on Debian by `apt-get install clang-19`"),
     }
 }

@@ -42,7 +42,8 @@ const startMs = Date.now();
 console.log("native: cargo build --release (the first time downloads and compiles the dependencies)");
 const jobs = process.env.CARGO_BUILD_JOBS === undefined ? [] : ["-j", process.env.CARGO_BUILD_JOBS];
 const target = cross === undefined ? [] : ["--target", cross.target];
-const common = ["--release", "--locked", ...jobs, ...target, "--manifest-path", join(source, "Cargo.toml")];
+// setup.ts has checked the machine's Rust. The one that a release pins is older (release/inputs.ts).
+const common = ["--release", "--locked", "--ignore-rust-version", ...jobs, ...target, "--manifest-path", join(source, "Cargo.toml")];
 function cargo(argv: string[]) {
   const { error, status, signal } = spawnSync("cargo", argv, {
     stdio: "inherit",
@@ -50,7 +51,7 @@ function cargo(argv: string[]) {
     env: { ...process.env, CARGO_TARGET_DIR: join(source, "target"), CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER: cross?.linker },
   });
   if (error !== undefined) {
-    console.error(`native: cargo can't be run (${error.message}): install Rust, on Debian 'apt-get install cargo' or rustup`);
+    console.error(`native: cargo can't be run (${error.message}): install Rust from https://rustup.rs`);
     process.exit(1);
   }
   if (status !== 0) {

@@ -57,7 +57,9 @@ async function main() {
   const crates = await copyCrates();
   const fromCopy = ["--config", 'source.crates-io.replace-with="copy"', "--config", `source.copy.directory=${JSON.stringify(crates)}`];
   // A profile of its own, which the settings for a quick build of the addon don't change.
-  const how = [...fromCopy, "--profile", "module", "--target", TARGET, "--target-dir", MADE];
+  const profile = ["--profile", "module"];
+  // tcp-toolchain.mjs has checked the machine's Rust. The one that it downloads is older.
+  const how = [...fromCopy, ...profile, "--ignore-rust-version", "--target", TARGET, "--target-dir", MADE];
   const flags = ["-Clink-arg=-zstack-size=131072", `--remap-path-prefix=${crates}=crates`];
   const env = { CARGO_ENCODED_RUSTFLAGS: flags.join("\x1f") };
   if (process.argv[2] === "clippy") {

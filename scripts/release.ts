@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { onPath } from "./on-path.mjs";
 import { caddyFor } from "./release/caddy.ts";
 import { fetchPackages, MOUNTS, unpackInputs, writeLock } from "./release/inputs.ts";
-import { debianPackages } from "./setup.ts";
+import { checkCargo, debianPackages } from "./setup.ts";
 import { ROOT, report, run, StepError, step } from "./steps.mjs";
 
 const OUTPUT = join(ROOT, "build/release");
@@ -21,7 +21,6 @@ const PACKAGES: Record<string, string | null> = {
   tar: "tar",
   "util-linux": "unshare",
   mount: "mount",
-  "cargo-web": "cargo",
 };
 
 function checkMachine() {
@@ -71,6 +70,7 @@ async function main(words: string[]) {
   if (words.length > 1 || (words[0] ?? "lock") !== "lock")
     throw new StepError(`\`npm run release\` takes nothing but \`lock\`, not ${words.join(" ")}`);
   await step("machine", checkMachine);
+  await step("Rust", checkCargo); // it downloads the crates
   await step("Debian packages", () => debianPackages(PACKAGES));
   if (words[0] === "lock") {
     await step("scripts/release/lock.json", writeLock);

@@ -8,14 +8,18 @@ import { rootProblem } from "./namespaces.ts";
 import { onPath, programOnPath } from "./on-path.mjs";
 import { IS_WINDOWS, npmScript, ROOT, run, StepError, step } from "./steps.mjs";
 
-/** What napi needs. */
-const CARGO_MIN: [number, number] = [1, 96];
+/** As `rust-version` in native/Cargo.toml. */
+const CARGO_MIN: [number, number] = [1, 100];
+/** The package and its program. Debian 12, Debian 13 and Ubuntu 24.04 all have this version. */
+const CLANG = "clang-19";
+/** The first that knows C23 by its name. */
+const CLANG_MIN = 18;
 
 // For each package, a program that proves it is installed; null: ask dpkg.
 export const BUILD_PACKAGES: Record<string, string | null> = {
   gcc: "cc", // cargo uses it to link
   "libc6-dev": null,
-  clang: "clang", // compiles the programs for the kernel
+  [CLANG]: CLANG, // compiles the programs for the kernel
 };
 
 export const DEMO_PACKAGES: Record<string, string | null> = {
@@ -148,12 +152,25 @@ async function checkRoot() {
   return "root, with namespaces and TUN";
 }
 
+/** Returns the program that compiles native/bpf, as native/build.rs chooses it. */
+export const clangProgram = (): string => (onPath(CLANG) ? CLANG : "clang");
+
+/** Reports whether the machine's default clang is new enough, so that no other has to be installed. */
+async function isDefaultClangNewEnough(): Promise<boolean> {
+  const version = await run(["clang", "-dumpversion"]).catch(() => "");
+  return Number.parseInt(version, 10) >= CLANG_MIN;
+}
+
+/** Reports whether this is Ubuntu 22.04 or a system that is based on it. Its packages end with clang 15. */
+const isJammy = (): boolean => existsSync("/etc/os-release") && /^UBUNTU_CODENAME=jammy$/m.test(readFileSync("/etc/os-release", "utf8"));
+
 /** Returns the names of the packages that aren't installed. */
 export async function missingPackages(packages: Record<string, string | null>) {
   const missing = [];
   for (const [name, program] of Object.entries(packages)) {
     // Without dpkg, the compiler will tell whether it has the C library.
     if (name === "libc6-dev" && !onPath("dpkg-query")) continue;
+    if (name === CLANG && !onPath(CLANG) && (await isDefaultClangNewEnough())) continue;
     // Tests use Debian's programs, with their options and modules. Any C compiler will do, and other systems have what they have.
     const folders = name in BUILD_PACKAGES || !onPath("apt-get") ? undefined : SYSTEM_FOLDERS;
     if (!(program === null ? await installed(name) : await provided(program, folders))) missing.push(name);
@@ -166,6 +183,8 @@ function whyUninstallable(missing: readonly string[]) {
   if (missing.length === 0) return null;
   const wanted = missing.join(" ");
   if (!onPath("apt-get")) return `these Debian packages, or your system's equivalents, are missing: ${wanted}`;
+  if (missing.includes(CLANG) && isJammy())
+    return `clang ${CLANG_MIN} or newer is missing, and Ubuntu 22.04 has none: install ${CLANG} from https://apt.llvm.org`;
   return process.getuid?.() === 0 ? null : `these packages are missing: install them with \`sudo apt-get install ${wanted}\``;
 }
 

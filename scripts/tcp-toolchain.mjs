@@ -11,8 +11,8 @@ import { IS_WINDOWS, report, run, StepError, step } from "./steps.mjs";
 
 export const TARGET = "wasm32-unknown-unknown";
 /** As `rust-version` in native/tcp/Cargo.toml. */
-const OLDEST_MINOR = 96;
-/** The version that comes from conda-forge, also for releases. */
+const OLDEST_MINOR = 100;
+/** The version that comes from conda-forge, also for releases. It is the newest that the project's machines get with this target. */
 const CONDA_VERSION = "1.96.0";
 const DOWNLOADED = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "weft-rust", CONDA_VERSION, "env");
 
@@ -22,12 +22,12 @@ const NO_RUST = `no Rust here compiles to WebAssembly: install Rust 1.${OLDEST_M
 /** @param {string} rustc @param {string[]} argv */
 const ask = (rustc, ...argv) => spawnSync(rustc, argv, { encoding: "utf8" }).stdout?.trim() ?? "";
 
-const isNewEnough = (/** @type {string} */ rustc) => Number(/^rustc 1\.(\d+)/.exec(ask(rustc, "--version"))?.[1]) >= OLDEST_MINOR;
+/** Reports whether the machine's own Rust is new enough. */
+const isNewEnough = () => Number(/^rustc 1\.(\d+)/.exec(ask("rustc", "--version"))?.[1]) >= OLDEST_MINOR;
 
-const canBuild = (/** @type {string} */ rustc) =>
-  existsSync(ask(rustc, "--print", "target-libdir", "--target", TARGET)) && isNewEnough(rustc);
+const hasTarget = (/** @type {string} */ rustc) => existsSync(ask(rustc, "--print", "target-libdir", "--target", TARGET));
 
-const canAddTarget = () => onPath("rustup") && isNewEnough("rustc");
+const canAddTarget = () => onPath("rustup") && isNewEnough();
 
 /**
  * Returns the environment in which `cargo` compiles the module: with the release's Rust, the machine's own, or the downloaded one.
@@ -35,10 +35,10 @@ const canAddTarget = () => onPath("rustup") && isNewEnough("rustc");
  */
 export function tcpToolchain() {
   const pinned = process.env.WEFT_TCP_RUST;
-  if (pinned === undefined && canBuild("rustc")) return {};
+  if (pinned === undefined && isNewEnough() && hasTarget("rustc")) return {};
   const programs = join(pinned ?? DOWNLOADED, "bin");
   const rustc = join(programs, "rustc");
-  return canBuild(rustc) ? { PATH: `${programs}${delimiter}${process.env.PATH}`, RUSTC: rustc } : undefined;
+  return hasTarget(rustc) ? { PATH: `${programs}${delimiter}${process.env.PATH}`, RUSTC: rustc } : undefined;
 }
 
 /** Reports whether Rust can link a program. On Windows, it finds Visual Studio's linker by itself, outside of PATH. */

@@ -49,7 +49,7 @@ it("passes npm test, which names what it has left out", { timeout: 40 * MINUTE_M
 });
 
 it("doesn't try to build the addon with Rust and clang", { timeout: 10 * MINUTE_MS }, async () => {
-  for (const name of ["cargo", "rustc", "cc", "clang"]) mac.install(name, `[ "$1" = --version ] && echo ${name} 1.96.0`);
+  for (const name of ["cargo", "rustc", "cc", "clang-19"]) mac.install(name, `[ "$1" = --version ] && echo ${name} 1.100.0`);
   expect(await must("npm", "run", "build")).toContain("the native addon is only for Linux");
   expect(await must("npm", "test", "--", "test/e2e/dns.test.ts", "test/unit/forward/wire.test.ts")).toContain("they need Linux");
 });

@@ -30,7 +30,7 @@ const NAMED: Readonly<Record<string, { also?: string[]; stages?: string[] }>> = 
   /** The commit of the latest release, which a source archive or a shallow clone lacks. */
   history: { also: ["git"] },
   engine: { stages: ["wasm", "wasm-tests"] },
-  addon: { also: ["linux", "cargo", "gcc", "libc6-dev", "clang"], stages: ["native"] },
+  addon: { also: ["linux", "cargo", "gcc", "libc6-dev", "clang-19"], stages: ["native"] },
   /** smoltcp, compiled to WebAssembly. */
   tcp: { stages: ["tcp"] },
   /** The bundled JavaScript. */

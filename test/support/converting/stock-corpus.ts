@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { run } from "../../../scripts/steps.mjs";
 import { pull } from "../apps/images.ts";
+import { c23Compiler } from "../c-compiler.ts";
 import { IMAGE } from "../differential/corpus.ts";
 import { Lab } from "../hosts.ts";
 import type { StockMachine } from "../stock/stock-machine.ts";
@@ -58,8 +59,7 @@ export function convertingFiles(suite: Suite, docker: number): void {
   beforeAll(async () => {
     host = await serverWithWeft(lab, suite);
     await run([
-      "cc",
-      "-std=gnu2x",
+      ...c23Compiler(),
       "-static",
       "-pthread",
       "-o",

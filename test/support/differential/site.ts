@@ -6,6 +6,7 @@
 import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { run } from "../../../scripts/steps.mjs";
+import { c23Compiler } from "../c-compiler.ts";
 import { type DockerHost, type DockerHosts, dockerHosts } from "../docker/docker-hosts.ts";
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS6 } from "../oracle/machine.ts";
 import { programPath } from "../oracle/packages.ts";
@@ -84,7 +85,7 @@ export class Site {
     mkdirSync(join(root, "bin"), { recursive: true });
     cpSync(programPath("busybox"), join(root, "bin/busybox"), { dereference: true });
     for (const name of ["sh", "ip", "hostname"]) symlinkSync("busybox", join(root, "bin", name));
-    await run(["cc", "-std=gnu2x", "-static", "-pthread", "-o", this.probe, join(import.meta.dirname, "probe.c")]);
+    await run([...c23Compiler(), "-static", "-pthread", "-o", this.probe, join(import.meta.dirname, "probe.c")]);
   }
 
   async #startServers(): Promise<void> {

@@ -3,6 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { c23Compiler } from "../c-compiler.ts";
 import { must } from "../hosts.ts";
 
 const SOURCE = fileURLToPath(new URL("disk-double.c", import.meta.url));
@@ -18,7 +19,7 @@ export class DiskDouble {
 
   /** `folder`: for its files. The caller removes it. */
   static async make(folder: string): Promise<DiskDouble> {
-    await must(["cc", "-std=gnu2x", "-shared", "-fPIC", "-o", join(folder, "disk.so"), SOURCE, "-ldl"]);
+    await must([...c23Compiler(), "-shared", "-fPIC", "-o", join(folder, "disk.so"), SOURCE, "-ldl"]);
     return new DiskDouble(folder);
   }
 

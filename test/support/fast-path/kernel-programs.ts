@@ -2,9 +2,10 @@
 // It also does what native does with the engine's records. Time and generations are the test's, so each case can be repeated.
 //
 // An object file of clang is a module that lacks only what a linker would arrange: memory, a stack, and the table of functions.
-// @needs linux clang
+// @needs linux clang-19
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import { clangProgram } from "../../../scripts/setup.ts";
 import type { StationPrograms } from "../../../src/datapath/fast-path/stations.ts";
 import { FAST_AS_IT_IS, FAST_TAKEN_BACK, VNET_FLAG_NEEDS_CHECKSUM } from "../../../wasm/shared/abi.ts";
 import type { Engine, TapInput } from "../engine/wasm.ts";
@@ -58,11 +59,8 @@ let module: WebAssembly.Module | undefined;
 
 function compiled(): WebAssembly.Module {
   const headers = HEADERS.map((folder) => `-isystem${folder}`);
-  module ??= new WebAssembly.Module(
-    Uint8Array.from(
-      execFileSync("clang", ["--target=wasm32", "-std=gnu2x", "-O2", "-Wall", "-Wextra", "-Werror", ...headers, "-c", SOURCE, "-o", "-"]),
-    ),
-  );
+  const options = ["--target=wasm32", "-std=gnu23", "-O2", "-Wall", "-Wextra", "-Werror", ...headers];
+  module ??= new WebAssembly.Module(Uint8Array.from(execFileSync(clangProgram(), [...options, "-c", SOURCE, "-o", "-"])));
   return module;
 }
 

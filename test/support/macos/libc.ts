@@ -4,13 +4,15 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../../../src/base/paths.ts";
+import { c23Compiler } from "../c-compiler.ts";
 
 export const PRELOAD: string = join(ROOT, "test/support/macos/darwin.cjs");
 
 /** Compiles darwin.c into the folder, and returns the library's path. */
 export function compileLibrary(folder: string): string {
   const path = join(folder, "darwin.so");
-  execFileSync("cc", ["-std=gnu2x", "-shared", "-fPIC", "-O1", "-o", path, join(ROOT, "test/support/macos/darwin.c"), "-ldl"]);
+  const [cc, standard] = c23Compiler();
+  execFileSync(cc, [standard, "-shared", "-fPIC", "-O1", "-o", path, join(ROOT, "test/support/macos/darwin.c"), "-ldl"]);
   return path;
 }
 

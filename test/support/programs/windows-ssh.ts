@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { makeOnce } from "../../../scripts/make-once.mjs";
 import { debianPackages } from "../../../scripts/setup.ts";
 import { ROOT, run } from "../../../scripts/steps.mjs";
+import { c23Compiler } from "../c-compiler.ts";
 
 const COMPILER = "x86_64-w64-mingw32-gcc-win32";
 const SSH_SOURCE = join(ROOT, "test/support/remote/windows-ssh.c");
@@ -14,7 +15,7 @@ export async function windowsSsh() {
   await debianPackages({ "gcc-mingw-w64-x86-64-win32": COMPILER });
   const key = createHash("sha256").update(readFileSync(SSH_SOURCE)).digest("hex").slice(0, 16);
   const ssh = await makeOnce(join(ROOT, `build/windows/ssh-${key}`), (folder) =>
-    run([COMPILER, "-std=gnu2x", "-O2", "-Wall", "-Werror", "-o", join(folder, "ssh.exe"), SSH_SOURCE, "-lws2_32"]),
+    run([...c23Compiler(COMPILER), "-O2", "-Wall", "-Werror", "-o", join(folder, "ssh.exe"), SSH_SOURCE, "-lws2_32"]),
   );
   return join(ssh, "ssh.exe");
 }

@@ -36,7 +36,7 @@ class Checkout {
   }
 
   /** Adds a Rust that has the target for WebAssembly once the file `target` exists, and a rustup that creates that file. */
-  addRust(version = "1.96.0"): void {
+  addRust(version = "1.100.0"): void {
     this.program("cc", "");
     this.program("rustc", `if [ $1 = --version ]; then echo rustc ${version}; else echo ${this.root}/target; fi`);
     this.program("rustup", `echo rustup $* >>calls; : >target`);
@@ -97,8 +97,20 @@ it.each(["build", "prepare"])("scripts/%s.ts builds all but the addon without ca
 it("says in one line that cargo is missing or too old for the Linux demo", () => {
   const checkout = new Checkout();
   expect(checkout.call("whyNoLinuxDemo()").output).toMatch(/^cargo is missing: .*\n$/);
-  writeFileSync(join(checkout.root, "programs/cargo"), "#!/bin/sh\necho cargo 1.65.0\n", { mode: 0o755 });
-  expect(checkout.call("whyNoLinuxDemo()").output).toMatch(/^cargo 1.65.0 is too old: .*\n$/);
+  writeFileSync(join(checkout.root, "programs/cargo"), "#!/bin/sh\necho cargo 1.99.0\n", { mode: 0o755 });
+  expect(checkout.call("whyNoLinuxDemo()").output).toMatch(/^cargo 1.99.0 is too old: .*\n$/);
+});
+
+it("accepts clang-19 or a default clang that knows C23, and no older one", () => {
+  const checkout = new Checkout();
+  const missing = (): string => checkout.call('missingPackages({ "clang-19": "clang-19" })', "setup.ts").output.trim();
+  expect(missing()).toBe("[ 'clang-19' ]");
+  checkout.program("clang", "echo 18.1.3");
+  expect(missing()).toBe("[]");
+  checkout.program("clang", "echo 14.0.6");
+  expect(missing()).toBe("[ 'clang-19' ]");
+  checkout.program("clang-19", "");
+  expect(missing()).toBe("[]");
 });
 
 it("takes over the lock of a build that has ended", () => {
@@ -164,8 +176,8 @@ describe("the TCP module", () => {
     });
 
     it.each([
-      ["without a terminal", "1.96.0", false],
-      ["if Rust is too old", "1.90.0", true],
+      ["without a terminal", "1.100.0", false],
+      ["if Rust is too old", "1.99.0", true],
     ])("neither asks nor adds it %s", (_, version, isTerminal) => {
       const checkout = new Checkout();
       checkout.addRust(version);
@@ -184,7 +196,7 @@ describe("the TCP module", () => {
 
   it("is left out with an old Rust", () => {
     const checkout = withTarget();
-    checkout.addRust("1.90.0");
+    checkout.addRust("1.99.0");
     expect(checkout.call("buildPortable()").output).toMatch(LEFT_OUT);
   });
 
