@@ -103,7 +103,7 @@ function billOfMaterials(bundled: Package[]) {
 }
 
 /** Turns the list for x64 into the list for arm64, where LMDB's addon is a different package. */
-export function billForArm64(text: string) {
+export function billForArm64(text: string): string {
   const list = JSON.parse(text);
   const { packages: locked } = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8"));
   const name = "@lmdb/lmdb-linux-arm64";
@@ -118,7 +118,7 @@ export function billForArm64(text: string) {
  * Adds the Node that Debian's package brings.
  * @param folder that of npm's package with it
  */
-export function billWithNode(text: string, folder: string) {
+export function billWithNode(text: string, folder: string): string {
   const list = JSON.parse(text);
   const { version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
   const purl = `pkg:generic/node@${version}`;
@@ -142,7 +142,7 @@ export function billWithNode(text: string, folder: string) {
  * Returns the list of the package weft-caddy: Caddy, its Go modules, and Go's library.
  * @param folder that of `caddyFor`
  */
-export function billOfCaddy(folder: string) {
+export function billOfCaddy(folder: string): string {
   const modules: { name: string; version: string }[] = JSON.parse(readFileSync(join(folder, "modules.json"), "utf8"));
   const parts = modules.map((one) => component({ ...one, kind: "golang", license: "", hashes: [] }));
   const content = createHash("sha256")
@@ -161,7 +161,7 @@ const textOf = (list: object) => `${JSON.stringify(list, null, 2)}\n`;
 /** @param components by their purl */
 const inOrder = (components: Map<string, object>) => [...components.keys()].sort().map((purl) => components.get(purl));
 
-if (process.argv[1] === import.meta.filename) {
+if (import.meta.main) {
   const bundled = JSON.parse(readFileSync(join(ROOT, "build/bundled.json"), "utf8"));
   writeFileSync(join(ROOT, "build/weft.cdx.json"), billOfMaterials(bundled));
 }

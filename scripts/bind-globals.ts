@@ -12,7 +12,7 @@ const OF_PROCESS = /(?<![\w$.])process\.(nextTick|hrtime)\b/g;
  * Returns the bundle with its own bindings.
  * @param code CommonJS
  */
-export async function bindGlobals(code: string) {
+export async function bindGlobals(code: string): Promise<string> {
   const bindings = await rolldown({ input: join(ROOT, "src/portable/globals/bindings.ts"), platform: "node", logLevel: "warn" });
   const { output } = await bindings.generate({ format: "cjs", comments: { jsdoc: false } });
   return [

@@ -1,7 +1,8 @@
 // Generates the types of the client library from the .proto files, with their comments. The types that proto-loader generates need those of
 // gRPC and Node, which a project that installs weft-cli may not have. These import nothing.
 //
-// They describe what src/api/proto.ts makes of a message: a sender can leave out any field, and the receiver gets all but the optional ones.
+// They describe what src/api/proto.ts makes of a message: a sender can leave out any field, and the receiver gets all but the optional
+// ones.
 import protobuf from "protobufjs";
 
 /** The services of this file are for other hosts of the cluster. */
@@ -69,12 +70,12 @@ function methodLines(method: protobuf.Method, messages: Map<string, string[]>) {
  * Returns the text of a module.
  * @param api the package weft.v1, read with its comments
  */
-export function libraryTypes(api: protobuf.Namespace) {
+export function libraryTypes(api: protobuf.Namespace): string {
   const services = api
     .resolveAll()
     .nestedArray.flatMap((one) => (one instanceof protobuf.Service && !BETWEEN_HOSTS.test(one.filename ?? "") ? [one] : []));
   services.sort((a, b) => (a.name < b.name ? -1 : 1));
-  const messages: Map<string, string[]> = new Map();
+  const messages = new Map<string, string[]>();
   const properties = services.flatMap((one) => [
     ...comment(one, "  "),
     `  readonly ${lowerFirst(one.name.replace(/Service$/, ""))}: ${one.name};`,

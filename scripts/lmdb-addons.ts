@@ -1,5 +1,5 @@
-// LMDB's prebuilt addons. The npm tarball has those of all systems that run the portable daemon, so it installs without a compiler, a script
-// or a download. src/base/paths.ts chooses among them. This file uses only modules of Node.
+// LMDB's prebuilt addons. The npm tarball has those of all systems that run the portable daemon, so it installs without a compiler, a
+// script or a download. src/base/paths.ts chooses among them. This file uses only modules of Node.
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "./steps.mjs";
@@ -19,7 +19,7 @@ export const LMDB_TARGETS = [
  * Returns the npm package with a system's addon, and the file in it.
  * @param target such as those of LMDB_TARGETS
  */
-export function lmdbTarget(target: string) {
+export function lmdbTarget(target: string): { name: string; file: string } {
   const [platform, arch, library = "glibc"] = target.split("-");
   return { name: `@lmdb/lmdb-${platform}-${arch}`, file: platform === "linux" ? `node.napi.${library}.node` : "node.napi.node" };
 }
@@ -37,7 +37,7 @@ export function lmdbPackages(): { name: string; version: string; integrity: stri
  * Adds the addons that a package's folder `build` lacks.
  * @param from a folder with `lmdbPackages`
  */
-export function addLmdbAddons(build: string, from: string) {
+export function addLmdbAddons(build: string, from: string): void {
   const paths = ["lmdb.node", "arm64/lmdb.node"].map((name) => join(build, name));
   const present = paths.filter(existsSync).map((path) => readFileSync(path));
   mkdirSync(join(build, "lmdb-addons"));

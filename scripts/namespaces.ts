@@ -42,7 +42,7 @@ function tunProblem() {
 }
 
 /** Returns why this process can't create namespaces and TAPs as root, with the remedy, or null. */
-export async function rootProblem() {
+export async function rootProblem(): Promise<string | null> {
   if (process.platform !== "linux") return NOT_LINUX;
   if (process.getuid?.() !== 0) return "this user isn't root: run the command as root";
   const capabilities = BigInt(`0x${/^CapEff:\s*(\w+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? 0}`);
@@ -69,7 +69,7 @@ export async function namespaceAccess(): Promise<{ prefix: string[]; problem: st
  * Resolves when this script can create namespaces, and `prepare` has run. Without root, `prepare` runs here, where it has the network, and
  * the script then starts again in a user namespace.
  */
-export async function withNamespaces(prepare: () => Promise<unknown>) {
+export async function withNamespaces(prepare: () => Promise<unknown>): Promise<void> {
   if (process.env.WEFT_IN_USER_NAMESPACE === "1") return;
   const { prefix, problem } = await namespaceAccess();
   if (problem !== null) throw new StepError(`this command needs network namespaces and ${TUN}, but ${problem}`);

@@ -46,7 +46,7 @@ esac
  * Returns the name of the package in `output`.
  * @param caddy the folder of `caddyFor`
  */
-export async function makeCaddyDeb(architecture: "amd64" | "arm64", caddy: string, output: string) {
+export async function makeCaddyDeb(architecture: "amd64" | "arm64", caddy: string, output: string): Promise<string> {
   const root = join(output, "caddy-root");
   const [weft, documents] = [join(root, "usr/lib/weft"), join(root, "usr/share/doc/weft-caddy")];
   for (const folder of [join(weft, "bin"), join(weft, "build"), documents, join(root, "DEBIAN")]) mkdirSync(folder, { recursive: true });

@@ -95,7 +95,7 @@ export async function makeImage({
   version: string;
   architecture: string;
   system: System;
-}) {
+}): Promise<string> {
   const layout = `${output}.layout`;
   const blobs = join(layout, "blobs/sha256");
   mkdirSync(blobs, { recursive: true });

@@ -26,8 +26,7 @@ import { build, isTcpModuleCurrent, whyNoTcp } from "./build.ts";
 import { addLmdbAddons } from "./lmdb-addons.ts";
 import { makeCaddyDeb } from "./package-caddy.ts";
 import { makeClientTarball } from "./package-client.ts";
-import type { System } from "./package-image.ts";
-import { makeImage, thisSystem } from "./package-image.ts";
+import { makeImage, type System, thisSystem } from "./package-image.ts";
 import { caddyFor } from "./release/caddy.ts";
 import { lmdbAddons, nodeFor } from "./release/inputs.ts";
 import { debianPackages, setup } from "./setup.ts";
@@ -83,7 +82,7 @@ export async function makeTarball(output: string = OUTPUT, lmdb?: string) {
   return tarball;
 }
 
-function write(path: string, content: string | Buffer, mode: number = 0o644) {
+function write(path: string, content: string | Buffer, mode = 0o644) {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, content);
   chmodSync(path, mode);
@@ -278,7 +277,7 @@ async function main(wanted: string[]) {
   if (wanted.includes("deb")) console.log(`\nInstall it as root: ${bold("apt install ./build/packages/weft*.deb")}`);
 }
 
-if (process.argv[1] === import.meta.filename) {
+if (import.meta.main) {
   try {
     const words = process.argv.slice(2);
     await main(words.includes("all") ? KINDS : words.length > 0 ? words : HAS_DPKG ? FOR_APT : ["npm"]);

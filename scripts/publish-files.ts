@@ -8,8 +8,7 @@ import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync,
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { debsOf, makeRepository, readPublished, sha256 } from "./publish/apt-repository.ts";
-import type { Signer } from "./publish/signer.ts";
-import { withSigner } from "./publish/signer.ts";
+import { type Signer, withSigner } from "./publish/signer.ts";
 import { debianPackages } from "./setup.ts";
 import { ROOT, report, StepError, step } from "./steps.mjs";
 

@@ -1,5 +1,5 @@
-// `npm run scan -- go|rust|npm [OPTION...]`: looks for known vulnerabilities in the dependencies of the packages. Options go to the scanner,
-// which downloads its advisories. Exits with 1 if it finds any.
+// `npm run scan -- go|rust|npm [OPTION...]`: looks for known vulnerabilities in the dependencies of the packages. Options go to the
+// scanner, which downloads its advisories. Exits with 1 if it finds any.
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { onPath } from "./on-path.mjs";

@@ -38,7 +38,7 @@ export interface Published {
   packages: Listed[];
 }
 
-export const sha256 = (content: Buffer) => createHash("sha256").update(content).digest("hex");
+export const sha256 = (content: Buffer): string => createHash("sha256").update(content).digest("hex");
 
 /** Sorts versions of the form 1.2.3, the newest first. */
 const newestFirst = (a: string, b: string) => b.localeCompare(a, "en", { numeric: true });
@@ -93,7 +93,7 @@ export async function readPublished(url: string, signer: Signer, version: string
 }
 
 /** Returns the files of a release that go into the repository. */
-export const debsOf = (version: string) =>
+export const debsOf = (version: string): string[] =>
   PACKAGES.flatMap((name) => ARCHITECTURES.map((architecture) => `${name}_${version}_${architecture}.deb`));
 
 function write(path: string, content: string | Buffer) {
@@ -117,7 +117,13 @@ async function fillPool(folder: string, release: string, version: string, { url,
  * @param folder the new repository
  * @param release the folder with the new packages
  */
-export async function makeRepository(folder: string, release: string, version: string, published: Published, signer: Signer) {
+export async function makeRepository(
+  folder: string,
+  release: string,
+  version: string,
+  published: Published,
+  signer: Signer,
+): Promise<void> {
   await fillPool(folder, release, version, published);
   const hashes = ["MD5", "SHA1", "SHA512"].map((name) => `-oAPT::FTPArchive::${name}=false`);
   const archive = (output: string, ...argv: string[]) =>

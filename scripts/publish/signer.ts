@@ -51,7 +51,7 @@ async function signerIn(home: string, secretKeys: string): Promise<Signer> {
 }
 
 /** Runs `work` with the keys of the environment, and leaves no copy of them. */
-export async function withSigner(work: (signer: Signer) => Promise<void>) {
+export async function withSigner(work: (signer: Signer) => Promise<void>): Promise<void> {
   const secretKeys = process.env[KEY_VARIABLE];
   // The programs that this process starts don't need it.
   delete process.env[KEY_VARIABLE];

@@ -6,9 +6,8 @@ import { ROOT, run } from "../steps.mjs";
 import { Links } from "./links.ts";
 import { createMarkdown } from "./markdown.ts";
 import type { Addresses } from "./options.ts";
-import type { Page } from "./pages.ts";
-import { findPages } from "./pages.ts";
-import type { Tools } from "./tools.ts";
+import { findPages, type Page } from "./pages.ts";
+import type { EleventyConfig, Tools } from "./tools.ts";
 
 const THEME = join(ROOT, "scripts/site/theme");
 const ASSETS = ["icon.svg", "page.js", "style.css"];
@@ -56,7 +55,7 @@ export async function buildSite(tools: Tools, root: string, folder: string, { ur
     };
   }
 
-  function configure(config: any) {
+  function configure(config: EleventyConfig) {
     config.setLibrary("md", markdown);
     config.setTemplateFormats("md");
     config.setIncludesDirectory(".");

@@ -7,13 +7,12 @@ import { StepError } from "../steps.mjs";
 const IMAGE = /\.(gif|jpe?g|png|svg|webp)$/;
 
 export class Links {
-  root: string;
-  repository: string | undefined;
-
+  readonly root: string;
+  readonly repository: string | undefined;
   /** The files and folders that become pages. It grows while pages are parsed. */
-  sources: Set<string> = new Set();
+  sources = new Set<string>();
   /** The files that are copied as they are. */
-  images: Set<string> = new Set();
+  images = new Set<string>();
 
   /**
    * @param root of the repository
@@ -24,18 +23,18 @@ export class Links {
     this.repository = repository;
   }
 
-  isFolder(source: string) {
+  isFolder(source: string): boolean {
     return statSync(join(this.root, source)).isDirectory();
   }
 
   /** Returns the path of a file's or folder's page in the site. */
-  pathOf(source: string) {
+  pathOf(source: string): string {
     if (this.isFolder(source)) return join(source, "index.html");
     return basename(source) === "README.md" ? join(dirname(source), "index.html") : `${source.replace(/\.md$/, "")}.html`;
   }
 
   /** Returns the address of a file or folder on GitHub, if the repository is known. */
-  inRepository(source: string) {
+  inRepository(source: string): string | undefined {
     return this.repository && `${this.repository}/${this.isFolder(source) ? "tree" : "blob"}/HEAD/${encodeURI(source)}`;
   }
 
@@ -43,7 +42,7 @@ export class Links {
    * Throws StepError if the link leads nowhere.
    * @param source the page that has it
    */
-  addressOf(source: string, link: string, isImage: boolean) {
+  addressOf(source: string, link: string, isImage: boolean): string {
     if (/^([a-z][a-z+.-]*:|\/\/)/i.test(link)) {
       if (isImage) throw new StepError(`${source} shows ${link}, but the site loads nothing from other servers: add the image to docs/`);
       return link;

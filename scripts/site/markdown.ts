@@ -1,23 +1,7 @@
 // Configures markdown-it so that a page reads as it does on GitHub, with the same anchors. Unlike GitHub, it shows a placeholder such as
 // <name> instead of dropping it as an unknown tag.
 import { codeBlock, escapeHtml } from "./code.ts";
-import type { Tools } from "./tools.ts";
-
-/** The part of markdown-it's token that the site uses. */
-export interface Token {
-  type: string;
-  tag: string;
-  content: string;
-  info: string;
-  children: Token[] | null;
-  attrGet: (name: string) => string | null;
-  attrSet: (name: string, value: string) => void;
-}
-
-/** `source`: the page's path in the repository */
-export interface Markdown {
-  parse(text: string, page: { source: string }): Token[];
-}
+import type { MarkdownIt, Token, Tools } from "./tools.ts";
 
 export type Rewrite = (link: string, isImage: boolean) => string;
 
@@ -26,7 +10,7 @@ const ELEMENTS = "a|b|br|code|details|div|em|i|img|kbd|p|picture|source|strong|s
 const IS_HTML = new RegExp(`^<(?!(?:a|img|source)>)/?(?:${ELEMENTS})[\\s/>]`);
 
 /** Returns what a reader sees of a heading, a paragraph or a link. */
-export const textOf = (tokens: readonly Token[]) =>
+export const textOf = (tokens: readonly Token[]): string =>
   tokens.map(({ type, content }) => (type === "softbreak" ? " " : type === "text" || type === "code_inline" ? content : "")).join("");
 
 const cleanHtml = (html: string, rewrite: Rewrite) =>
@@ -57,17 +41,17 @@ function demoteEmptyHeaders(tokens: readonly Token[]) {
 }
 
 /** @param addressOf returns what a page's link becomes on the site */
-export function createMarkdown(tools: Tools, addressOf: (source: string, link: string, isImage: boolean) => string): Markdown {
+export function createMarkdown(tools: Tools, addressOf: (source: string, link: string, isImage: boolean) => string): MarkdownIt {
   const markdown = new tools.MarkdownIt({ html: true, linkify: true });
   // Otherwise shop.example.com and install.sh would become links.
   markdown.linkify.set({ fuzzyLink: false, fuzzyEmail: false });
-  markdown.core.ruler.push("site", ({ tokens, env }: { tokens: Token[]; env: { source: string } }) => {
+  markdown.core.ruler.push("site", ({ tokens, env }) => {
     rewriteLinks(tokens, (link, isImage) => addressOf(env.source, link, isImage));
     addAnchors(tokens, new tools.Slugger());
     demoteEmptyHeaders(tokens);
   });
 
-  const code: (tokens: Token[], at: number) => string = (tokens, at) =>
+  const code = (tokens: Token[], at: number): string =>
     codeBlock(tools, tokens[at]?.content ?? "", tokens[at]?.info.trim().split(" ")[0] ?? "");
   const rules: Record<string, typeof code> = {
     fence: code,
@@ -75,13 +59,13 @@ export function createMarkdown(tools: Tools, addressOf: (source: string, link: s
     table_open: () => '<div class="table" tabindex="0"><table>\n',
     table_close: () => "</table></div>\n",
     heading_open(tokens, at) {
-      const token = tokens[at] as Token;
+      const token = tokens[at]!;
       const id = token.attrGet("id");
       // The search lists each heading with an id below its page, and would repeat the title.
       return token.tag === "h1" ? `<span id="${id}"></span><h1>` : `<${token.tag} id="${id}">`;
     },
     heading_close(tokens, at) {
-      const { tag } = tokens[at] as Token;
+      const { tag } = tokens[at]!;
       const link = `<a class="anchor" href="#${tokens[at - 2]?.attrGet("id")}" aria-label="Link to this section"></a>`;
       return `${tag === "h1" ? "" : link}</${tag}>\n`;
     },

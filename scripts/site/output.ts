@@ -38,7 +38,7 @@ function readList(out: string): Record<string, string> {
  * Throws StepError before any change, if another file is in the way.
  * @param out an absolute path
  */
-export function writeOutput(built: string, out: string) {
+export function writeOutput(built: string, out: string): void {
   const all = readdirSync(built, { recursive: true, encoding: "utf8" });
   const names = all.filter((name) => entryAt(join(built, name))?.isFile()).sort();
   for (const name of names) checkFolder(dirname(join(out, name)));

@@ -4,8 +4,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import { dirname, extname, join } from "node:path/posix";
 import { StepError } from "../steps.mjs";
 import type { Links } from "./links.ts";
-import type { Markdown, Token } from "./markdown.ts";
 import { textOf } from "./markdown.ts";
+import type { MarkdownIt, Token } from "./tools.ts";
 
 const INDEX = "docs/README.md";
 /** A published site replaces the text between these marks, because it has packages, and the repository has none. */
@@ -75,7 +75,7 @@ function navigationOf(index: readonly Token[]): Group[] {
  * @param markdown which tells `links` of each link that it parses
  * @param url of the published site
  */
-export function findPages(markdown: Markdown, links: Links, url: string | undefined): { pages: Page[]; navigation: Group[] } {
+export function findPages(markdown: MarkdownIt, links: Links, url: string | undefined): { pages: Page[]; navigation: Group[] } {
   const pages: Page[] = [];
   // The index can't link to CONTRIBUTING.md, because packages have the one and not the other.
   links.sources.add("README.md").add(INDEX).add("CONTRIBUTING.md");

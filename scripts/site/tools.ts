@@ -13,7 +13,7 @@ const HERE = join(ROOT, "scripts/site");
 const MANIFESTS = ["package.json", "package-lock.json"];
 
 /** Installs the packages unless they are there, and returns their folder. */
-export function siteTools() {
+export function siteTools(): Promise<string> {
   const hash = createHash("sha256");
   for (const name of MANIFESTS) hash.update(readFileSync(join(HERE, name)));
   return makeOnce(join(ROOT, `build/site-tools-${hash.digest("hex").slice(0, 16)}`), async (made) => {
@@ -22,10 +22,43 @@ export function siteTools() {
   });
 }
 
-/** The lint runs without these packages, so it doesn't know their types. */
+/** The part of markdown-it's token that the site uses. */
+export interface Token {
+  type: string;
+  tag: string;
+  content: string;
+  info: string;
+  children: Token[] | null;
+  attrGet: (name: string) => string | null;
+  attrSet: (name: string, value: string) => void;
+}
+
+export interface MarkdownIt {
+  /** `source`: the page's path in the repository */
+  parse(text: string, page: { source: string }): Token[];
+  linkify: { set(options: { fuzzyLink: boolean; fuzzyEmail: boolean }): void };
+  core: { ruler: { push(name: string, rule: (state: { tokens: Token[]; env: { source: string } }) => void): void } };
+  renderer: { rules: Record<string, (tokens: Token[], at: number) => string> };
+}
+
+export interface EleventyConfig {
+  setLibrary(format: string, library: MarkdownIt): void;
+  setTemplateFormats(formats: string): void;
+  setIncludesDirectory(folder: string): void;
+  setUseGitIgnore(isUsed: boolean): void;
+  addTemplate(path: string, text: string, data: object): void;
+}
+
+interface EleventyOptions {
+  configPath: false;
+  quietMode: boolean;
+  config(config: EleventyConfig): void;
+}
+
+/** The lint runs without these packages, so this file declares what the site uses of them. */
 export interface Tools {
-  Eleventy: any;
-  MarkdownIt: any;
+  Eleventy: new (input: string, output: string, options: EleventyOptions) => { disableLogger(): void; write(): Promise<unknown> };
+  MarkdownIt: new (options: { html: boolean; linkify: boolean }) => MarkdownIt;
   /** makes GitHub's anchors for one page */
   Slugger: new () => { slug(heading: string): string };
   highlighter: { getLanguage(name: string): unknown; highlight(code: string, options: { language: string }): { value: string } };

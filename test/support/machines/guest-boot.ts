@@ -87,7 +87,7 @@ function initramfs(folder: string, { init, modules, platform = AMD64 }: Machine)
 }
 
 /** `folder` receives the files needed to boot. */
-export function guestArguments(folder: string, machine: Machine = BARE) {
+export function guestArguments(folder: string, machine: Machine = BARE): string[] {
   const platform = machine.platform ?? AMD64;
   const modules = join(platform.folder, machine.modules);
   if (!existsSync(modules)) throw new Error(`${modules} is missing: \`npm test -- FILE\` fetches the guest's kernel`);

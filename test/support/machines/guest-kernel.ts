@@ -11,8 +11,8 @@ export const GUEST_BUSYBOX = join(GUEST_FOLDER, "busybox");
 
 export const OLDEST_FOLDER = join(ROOT, "build/guest-5.10");
 /**
- * The oldest kernel that Weft supports, from Debian 11. It is pinned, because later updates have fixes that many hosts lack, such as the one
- * of May 2025 for bpf_redirect_peer. Debian moves old releases to its archive.
+ * The oldest kernel that Weft supports, from Debian 11. It is pinned, because later updates have fixes that many hosts lack, such as the
+ * one of May 2025 for bpf_redirect_peer. Debian moves old releases to its archive.
  */
 const OLDEST = {
   mirror: "http://deb.debian.org/debian",
@@ -79,7 +79,7 @@ function readModule(path: string): Buffer {
 /** Returns the modules' contents by file name in loading order, each after its dependencies. */
 function inOrder(folder: string, wanted: readonly string[]) {
   const paths = new Map(modulesBelow(folder).map((path) => [moduleName(path), path]));
-  const order: Map<string, Buffer> = new Map();
+  const order = new Map<string, Buffer>();
   const add = (name: string) => {
     const path = paths.get(name);
     if (path === undefined) return; // built into the kernel

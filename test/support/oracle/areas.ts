@@ -10,7 +10,7 @@ import { refusals } from "./areas/refusals.ts";
 import { services } from "./areas/services.ts";
 import type { Pair } from "./pair.ts";
 
-export const AREAS: Map<string, (pair: Pair) => Promise<void>> = new Map([
+export const AREAS = new Map<string, (pair: Pair) => Promise<void>>([
   ["networks", networks],
   ["commands", commands],
   ["refusals", refusals],

@@ -13,7 +13,7 @@ const shown = (value: unknown) => (value === undefined ? ABSENT : JSON.stringify
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null && !Array.isArray(value);
 
-export function compareTrees(docker: unknown, weft: unknown, path: string = ""): Difference[] {
+export function compareTrees(docker: unknown, weft: unknown, path = ""): Difference[] {
   if (isObject(docker) && isObject(weft)) {
     const keys = [...new Set([...Object.keys(docker), ...Object.keys(weft)])].sort();
     return keys.flatMap((key) => compareTrees(docker[key], weft[key], `${path}.${key}`));

@@ -2,7 +2,6 @@
 // a difference has no entry here, or an entry has no difference. All patterns of an entry must match.
 //
 // `engine` limits an entry to one engine: "debian" is Docker 20.10, "moby" the newest one.
-
 import type { Difference } from "./compare.ts";
 import { OF_ANSWERS } from "./differences/answers.ts";
 import { OF_OLDER } from "./differences/older.ts";
@@ -28,10 +27,10 @@ export const DIFFERENCES: readonly Reason[] = [...OF_ANSWERS, ...OF_SERVICES, ..
 const fits = (pattern: RegExp | undefined, text: string) => pattern === undefined || pattern.test(text);
 
 /** Returns the entries that apply to an engine. */
-export const reasonsFor = (engine: string) => DIFFERENCES.filter((one) => fits(one.engine, engine));
+export const reasonsFor = (engine: string): Reason[] => DIFFERENCES.filter((one) => fits(one.engine, engine));
 
 /** Returns the entry that explains a difference, if there is one. */
-export const reasonOf = (engine: string, found: { area: string; name: string } & Difference) =>
+export const reasonOf = (engine: string, found: { area: string; name: string } & Difference): Reason | undefined =>
   reasonsFor(engine).find(
     (one) =>
       fits(one.area, found.area) &&

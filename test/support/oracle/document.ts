@@ -12,7 +12,7 @@ const [BEGIN, END] = ["<!-- written by npm test -- test/unit/repository/oracle.t
 const wrapped = (text: string) => text.replaceAll(/(.{1,100})(?: |$)/g, "$1\n").trimEnd();
 
 /** Returns the document with the list updated. */
-export function withList(text: string) {
+export function withList(text: string): string {
   const newest = reasonsFor("moby").filter((one) => !OF_OLDER.includes(one));
   const lines = newest.map(({ title, reason }) => `${wrapped(`**${title}.** ${reason}`)}\n`);
   const [before, after] = [text.split(BEGIN)[0], text.split(END)[1]];

@@ -6,17 +6,13 @@
 const FULL_ID = /^(?:[0-9a-f]{64}|[0-9a-z]{25})$/;
 
 export class Names {
-  ids: Map<string, string>;
+  readonly ids = new Map<string, string>();
 
-  constructor() {
-    this.ids = new Map();
-  }
-
-  learn(text: string, name: string) {
+  learn(text: string, name: string): void {
     if (FULL_ID.test(text)) this.ids.set(text, name);
   }
 
-  replace(text: string) {
+  replace(text: string): string {
     let replaced = text;
     for (const [id, name] of this.ids) {
       replaced = replaced.replaceAll(id, `<id of ${name}>`).replaceAll(id.slice(0, 12), `<short id of ${name}>`);
@@ -44,7 +40,7 @@ const WRAPPERS =
   /^(?:rpc error: code = \w+ desc = |error while removing network: |failed to set up container networking: |driver failed programming external connectivity on endpoint \S+ \(\w+\): |invalid pool request: |invalid config for network \S+: |joining network namespace of container: )+/;
 
 /** Removes what a client adds to a message, and replaces "sandbox" with "container". */
-export function refusal(text: string) {
+export function refusal(text: string): string {
   return text
     .split("\n")
     .map((line) =>

@@ -25,7 +25,7 @@ exec "$usr/bin/python3" -I "$usr/bin/docker-compose" "$@"
 const programFolders = (root: string) => ["usr/sbin", "usr/bin", "sbin", "bin"].map((name) => join(root, name));
 
 /** Returns the path of an unpacked program. */
-export function programPath(program: string, root = DOCKER) {
+export function programPath(program: string, root = DOCKER): string {
   const path = programFolders(root)
     .map((folder) => join(folder, program))
     .find((one) => existsSync(one));
@@ -44,7 +44,7 @@ export function programEnvironment(): Record<string, string> {
 }
 
 /** Returns the packages with all their dependencies, whatever is installed or conflicts with them. */
-export async function withDependencies(packages: string[]) {
+export async function withDependencies(packages: string[]): Promise<string[]> {
   const empty = ["-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="];
   const plan = () => run(["apt-get", "-s", "-q", ...empty, "install", "--no-install-recommends", ...packages]);
   const text = await plan().catch(async () => {
@@ -55,7 +55,7 @@ export async function withDependencies(packages: string[]) {
 }
 
 /** Unpacks the packages that are `own`, and the others if the machine lacks them. */
-export async function unpack(root: string, names: string[], own: (name: string) => boolean) {
+export async function unpack(root: string, names: string[], own: (name: string) => boolean): Promise<void> {
   const installed = (await run(["dpkg-query", "--show", "--showformat", `\${db:Status-Status} \${Package}\n`])).split("\n");
   await run(["apt-get", "-q", "download", ...names.filter((name) => own(name) || !installed.includes(`installed ${name}`))], { cwd: root });
   for (const file of readdirSync(root).filter((name) => name.endsWith(".deb"))) {
@@ -65,7 +65,7 @@ export async function unpack(root: string, names: string[], own: (name: string) 
 }
 
 /** Provides dockerd, its client and what they run, and a busybox for images. Returns null if they were there. */
-export async function dockerPackages() {
+export async function dockerPackages(): Promise<string | null> {
   if (existsSync(DOCKER)) return null;
   await makeOnce(DOCKER, async (root) => {
     await unpack(root, await withDependencies(PACKAGES), (name) => PACKAGES.includes(name));
@@ -80,7 +80,7 @@ export async function dockerPackages() {
 }
 
 /** Also provides docker-compose, and returns its path. */
-export async function composePackages() {
+export async function composePackages(): Promise<string> {
   await dockerPackages();
   await makeOnce(COMPOSE, async (root) => {
     await unpack(root, await withDependencies(["docker-compose"]), (name) => /python|^docker-compose$/.test(name));

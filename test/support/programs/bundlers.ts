@@ -1,7 +1,5 @@
 // Bundlers, and the packages of a web app, for the tests of docs/bundlers.md. They are installed under build/partners.
-import { join } from "node:path";
-import { makeOnce } from "../../../scripts/make-once.mjs";
-import { ROOT, run } from "../../../scripts/steps.mjs";
+import { npmPackages } from "./npm-packages.ts";
 
 const BUNDLERS = ["esbuild@0.28.2", "vite@8.4.6", "next@16.5.3", "react@19.3.1", "react-dom@19.3.1"];
 /** The version that docs/bundlers.md describes. */
@@ -9,9 +7,7 @@ const PRISMA = ["prisma", "@prisma/client", "@prisma/adapter-pg"].map((name) => 
 const PACKAGES = [...BUNDLERS, ...PRISMA];
 
 /** Returns a project that has these packages. */
-export function bundlersFolder() {
+export function bundlersFolder(): Promise<string> {
   const versions = new Set(PACKAGES.map((name) => name.split("@").at(-1)));
-  return makeOnce(join(ROOT, "build/partners", ["bundlers", ...versions].join("-")), (made) =>
-    run(["npm", "install", "--prefix", made, "--ignore-scripts", "--no-audit", "--no-fund", ...PACKAGES]),
-  );
+  return npmPackages(["bundlers", ...versions].join("-"), PACKAGES);
 }

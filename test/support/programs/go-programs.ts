@@ -13,7 +13,7 @@ async function go(name: string, argv: string[], options: Parameters<typeof run>[
 }
 
 /** Returns the path of the oldest Caddy that Weft accepts. */
-export async function oldestCaddy() {
+export async function oldestCaddy(): Promise<string> {
   const [module, version] = ["github.com/caddyserver/caddy/v2", "v2.8.0"];
   const folder = join(FOLDER, `caddy-${version}`);
   const install = ["install", "-ldflags", `-X ${module}.CustomVersion=${version}`, `${module}/cmd/caddy@${version}`];
@@ -24,7 +24,7 @@ export async function oldestCaddy() {
 }
 
 /** Returns the path of weft-acme, without the Caddy that its package would need. Go decides whether to build again. */
-export async function acmeProgram() {
+export async function acmeProgram(): Promise<string> {
   const program = join(FOLDER, "weft-acme");
   const options = { cwd: join(ROOT, "packaging/acme"), env: { CGO_ENABLED: "0" } };
   await go("weft-acme", ["build", "-trimpath", "-buildvcs=false", "-o", program, "."], options);
@@ -32,7 +32,7 @@ export async function acmeProgram() {
 }
 
 /** Returns the path of CNI's own client. */
-export async function cniTool() {
+export async function cniTool(): Promise<string> {
   const version = "v1.3.1";
   const folder = join(FOLDER, `cnitool-${version}`);
   const install = ["install", `github.com/containernetworking/cni/cnitool@${version}`];
@@ -41,7 +41,7 @@ export async function cniTool() {
 }
 
 /** Returns the path of an evaluator of policies that others wrote. Its source is in the checkout, so Go decides whether to build again. */
-export async function policyOracle() {
+export async function policyOracle(): Promise<string> {
   const program = join(FOLDER, "policy-oracle");
   await go("the evaluator of policies", ["build", "-buildvcs=false", "-o", program, "."], {
     cwd: join(ROOT, "test/support/policy-oracle"),

@@ -7,7 +7,7 @@ import { hasGo } from "../oracle/engines.ts";
 export const GVPROXY = join(ROOT, "build/gvproxy/gvproxy");
 const SOURCE = "github.com/containers/gvisor-tap-vsock/cmd/gvproxy@v0.8.9";
 
-export async function gvproxy() {
+export async function gvproxy(): Promise<void> {
   if (existsSync(GVPROXY)) return;
   if (!hasGo()) throw new StepError("go is missing: it builds gvproxy, which Debian hasn't. Install it from https://go.dev");
   await run(["nice", "-n", "10", "go", "install", SOURCE], { env: { GOBIN: dirname(GVPROXY) } });

@@ -1,6 +1,6 @@
 // Provides the programs of a Kubernetes node for tests, without installing them. containerd, runc and busybox are those that Docker needs
-// (test/support/oracle/packages.ts). Debian's reference plugins of CNI are unpacked under build/kubernetes. What isn't in Debian is built there by Go.
-// Kubernetes' own programs are one file, which is linked once: test/support/kubernetes/main.go.
+// (test/support/oracle/packages.ts). Debian's reference plugins of CNI are unpacked under build/kubernetes. What isn't in Debian is built
+// there by Go. Kubernetes' own programs are one file, which is linked once: test/support/kubernetes/main.go.
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, run, StepError } from "../../../scripts/steps.mjs";
@@ -69,7 +69,7 @@ async function built(name: string, command: string[], source: string) {
 }
 
 /** Builds the programs of a cluster, such as kube-apiserver, if necessary. The first build takes up to half an hour. */
-export async function kubernetesPrograms() {
+export async function kubernetesPrograms(): Promise<void> {
   if (CLUSTER_PROGRAMS.every((name) => existsSync(join(NODE_PROGRAMS, name)))) return;
   await built("kubernetes", ["build"], ".");
   for (const name of CLUSTER_PROGRAMS) {
@@ -79,7 +79,7 @@ export async function kubernetesPrograms() {
 }
 
 /** Builds flanneld if necessary: test/support/flannel/main.go. */
-export async function flannel() {
+export async function flannel(): Promise<void> {
   if (existsSync(join(NODE_PROGRAMS, "flanneld"))) return;
   needGo("flanneld");
   mkdirSync(NODE_PROGRAMS, { recursive: true });
@@ -92,12 +92,12 @@ export const CONFORMANCE = join(NODE_PROGRAMS, "conformance.test");
 /** The program that runs in their pods. */
 export const AGNHOST = join(NODE_PROGRAMS, "agnhost");
 
-export async function conformancePrograms() {
+export async function conformancePrograms(): Promise<void> {
   if (!existsSync(CONFORMANCE)) await built("conformance.test", ["test", "-c", "-vet=off"], "./conformance");
   if (!existsSync(AGNHOST)) await built("agnhost", ["build"], "k8s.io/kubernetes/test/images/agnhost");
 }
 
-export async function kubernetesNode() {
+export async function kubernetesNode(): Promise<void> {
   await dockerPackages();
   await referencePlugins();
   await builtPrograms();

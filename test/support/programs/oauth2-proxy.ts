@@ -11,7 +11,7 @@ const PACKAGE = "oauth2-proxy-7.15.1-ha8f183a_0";
 const SHA256 = "8783036839c1f9ea9bf7225aa0c2ac33243628e574385eea63865077d99835f5";
 
 /** Returns the program's path. */
-export async function oauth2Proxy() {
+export async function oauth2Proxy(): Promise<string> {
   const folder = await makeOnce(join(ROOT, "build/partners", PACKAGE), async (made) => {
     await debianPackages({ curl: "curl", unzip: "unzip", zstd: "zstd" });
     const archive = join(made, "package.zip");

@@ -1,8 +1,6 @@
 // The clients and the framework of docs/program-clients.md. They are installed under build/partners.
 import { createHash } from "node:crypto";
-import { join } from "node:path";
-import { makeOnce } from "../../../scripts/make-once.mjs";
-import { ROOT, run } from "../../../scripts/steps.mjs";
+import { npmPackages } from "./npm-packages.ts";
 
 const PACKAGES = [
   "pg@8.23.1",
@@ -20,9 +18,7 @@ const PACKAGES = [
 ];
 
 /** Returns a folder whose node_modules has them. */
-export function programClientsFolder() {
+export function programClientsFolder(): Promise<string> {
   const versions = createHash("sha256").update(PACKAGES.join()).digest("hex").slice(0, 8);
-  return makeOnce(join(ROOT, "build/partners", `program-clients-${versions}`), (made) =>
-    run(["npm", "install", "--prefix", made, "--ignore-scripts", "--no-audit", "--no-fund", ...PACKAGES]),
-  );
+  return npmPackages(`program-clients-${versions}`, PACKAGES);
 }

@@ -8,7 +8,7 @@ import { unpack, withDependencies } from "../oracle/packages.ts";
 const PACKAGES = ["openssh-server", "sudo", "tcsh"];
 
 /** Returns the folder whose usr/ has the programs, and the libraries that the machine lacks. */
-export function sshServer() {
+export function sshServer(): Promise<string> {
   return makeOnce(join(ROOT, "build/ssh-server"), async (root) => {
     await unpack(root, await withDependencies(PACKAGES), (name) => PACKAGES.includes(name));
     for (const name of ["bin", "sbin", "lib"].filter((one) => existsSync(join(root, one)))) {

@@ -11,7 +11,7 @@ const COMPILER = "x86_64-w64-mingw32-gcc-win32";
 const SSH_SOURCE = join(ROOT, "test/support/remote/windows-ssh.c");
 
 /** Returns the path of ssh.exe. */
-export async function windowsSsh() {
+export async function windowsSsh(): Promise<string> {
   await debianPackages({ "gcc-mingw-w64-x86-64-win32": COMPILER });
   const key = createHash("sha256").update(readFileSync(SSH_SOURCE)).digest("hex").slice(0, 16);
   const ssh = await makeOnce(join(ROOT, `build/windows/ssh-${key}`), (folder) =>

@@ -2,7 +2,6 @@
 // published ports. The comparison is with the same machine without Weft.
 import { compareTexts } from "../compare.ts";
 import { DockerSide } from "../docker.ts";
-import type { Outcome } from "../machine.ts";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../machine.ts";
 import type { Pair } from "../pair.ts";
 import { WeftSide } from "../weft.ts";
@@ -27,15 +26,15 @@ async function reached(docker: DockerSide) {
     ["a container to its neighbour", docker.within("near", ask("10.141.0.2"))],
     ["the world to a published port", docker.machine.outside(ask(`${HOST_ADDRESS}:${PORT}`))],
     ["the host to a published port", docker.machine.do(ask(`127.0.0.1:${PORT}`))],
-  ];
+  ] as const;
   const lines = paths.map(async ([what, outcome]) => {
-    const { code, stdout } = await (outcome as Promise<Outcome>);
+    const { code, stdout } = await outcome;
     return `${what}: ${code === 0 && stdout !== "" ? "reached" : "not reached"}`;
   });
   return (await Promise.all(lines)).join("\n");
 }
 
-export async function beside(pair: Pair) {
+export async function beside(pair: Pair): Promise<void> {
   const first = pair.sides.docker as DockerSide;
   await serve(first);
   const alone = await reached(first);

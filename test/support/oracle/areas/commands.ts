@@ -1,4 +1,5 @@
 // Commands for networks: ls with filters and formats, inspect, and rm and prune of several networks, some of which don't exist.
+import type { NetworkDocument } from "../documents.ts";
 import type { Pair } from "../pair.ts";
 
 /** The two engines have different columns, so this only compares the order of rows and some of their cells. */
@@ -44,7 +45,7 @@ const FILTERS: readonly (readonly [string, readonly string[]])[] = [
   ["by a filter that is none", ["--filter", "foo"]],
 ];
 
-export async function commands(pair: Pair) {
+export async function commands(pair: Pair): Promise<void> {
   await pair.both(
     ["network", "create", "--subnet", "10.91.0.0/24", "--label", "team=a", "--label", "tier=web", "one"],
     ["network", "create", "--subnet", "10.92.0.0/24", "--label", "team=b", "two"],
@@ -61,7 +62,7 @@ export async function commands(pair: Pair) {
     ...["network", "ls", "--filter", "type=custom", "--format"],
     '{{.ID}} {{.Name}} {{.Driver}} {{.Scope}} {{.IPv6}} {{.Internal}} {{.Labels}} {{.Label "team"}} {{.CreatedAt}}',
   ]);
-  await pair.json("ls as JSON", ["network", "ls", "--filter", "type=custom", "--format", "json"], (rows) =>
+  await pair.json<NetworkDocument>("ls as JSON", ["network", "ls", "--filter", "type=custom", "--format", "json"], (rows) =>
     [...rows].sort((a, b) => (a.Name < b.Name ? -1 : 1)),
   );
   await pair.printed(
@@ -70,9 +71,11 @@ export async function commands(pair: Pair) {
     { edit: rows(2) },
   );
   await pair.printed("ls with a template that is none", ["network", "ls", "--format", "{{.Nosuch}}"], { edit: () => "" });
-  await pair.json("inspect of two", ["network", "inspect", "two", "three"], (documents) => documents.map(({ Name }: any) => Name));
-  await pair.json("inspect, one missing", ["network", "inspect", "two", "nosuch", "three"], (documents) =>
-    documents.map(({ Name }: any) => Name),
+  await pair.json<NetworkDocument>("inspect of two", ["network", "inspect", "two", "three"], (documents) =>
+    documents.map(({ Name }) => Name),
+  );
+  await pair.json<NetworkDocument>("inspect, one missing", ["network", "inspect", "two", "nosuch", "three"], (documents) =>
+    documents.map(({ Name }) => Name),
   );
   await pair.printed("inspect of a missing one", ["network", "inspect", "nosuch"]);
   await pair.printed("inspect with a template", [
@@ -90,7 +93,7 @@ export async function commands(pair: Pair) {
     "one",
   ]);
   await pair.printed("inspect, JSON of a field", ["network", "inspect", "-f", "{{json .Labels}}", "one"]);
-  await pair.json("inspect --verbose", ["network", "inspect", "--verbose", "one"], (documents) => documents[0].Containers);
+  await pair.json<NetworkDocument>("inspect --verbose", ["network", "inspect", "--verbose", "one"], (documents) => documents[0].Containers);
   await pair.printed("inspect of nothing", ["network", "inspect"]);
   await pair.refused("rm of nothing", ["network", "rm"]);
   for (const name of ["bridge", "host", "none", "nosuch"]) await pair.refused(`rm ${name}`, ["network", "rm", name]);

@@ -1,4 +1,5 @@
 // Connecting and disconnecting: which requests are refused, with which message, and what `inspect` shows of both ends afterwards.
+import type { ContainerDocument, NetworkDocument } from "../documents.ts";
 import type { Pair } from "../pair.ts";
 
 const REFUSALS: readonly (readonly [string, readonly string[]])[] = [
@@ -43,9 +44,9 @@ const STARTS: readonly (readonly [string, readonly string[]])[] = [
 ];
 
 /** The fields of a container that Weft has too. */
-const networksOf = (documents: any[]) => documents[0].NetworkSettings.Networks;
+const networksOf = ([document]: [ContainerDocument, ...ContainerDocument[]]) => document.NetworkSettings.Networks;
 
-export async function connect(pair: Pair) {
+export async function connect(pair: Pair): Promise<void> {
   await pair.both(
     ["network", "create", "--subnet", "10.81.0.0/24", "n1"],
     ["network", "create", "--subnet", "10.82.0.0/24", "n2"],
@@ -66,14 +67,20 @@ export async function connect(pair: Pair) {
 
   await pair.both(["network", "connect", "--ip", "10.83.0.77", "--ip6", "fd00:83::77", "--alias", "db", "--alias", "store", "n3", "c1"]);
   await pair.json("with addresses and aliases", ["container-inspect", "c1"], networksOf);
-  await pair.json("network with containers", ["network", "inspect", "n3"], (documents) => documents[0].Containers);
+  await pair.json<NetworkDocument>("network with containers", ["network", "inspect", "n3"], (documents) => documents[0].Containers);
   await pair.both(["network", "connect", "n3", "c2"]);
-  await pair.json("network with two containers", ["network", "inspect", "n3"], (documents) => documents[0].Containers);
+  await pair.json<NetworkDocument>("network with two containers", ["network", "inspect", "n3"], (documents) => documents[0].Containers);
   await pair.both(["network", "disconnect", "n1", "c1"]);
-  await pair.json("after a disconnect", ["container-inspect", "c1"], (documents) => Object.keys(networksOf(documents)));
+  await pair.json<ContainerDocument>("after a disconnect", ["container-inspect", "c1"], (documents) => Object.keys(networksOf(documents)));
   await pair.both(["network", "connect", "n1", "c1"]);
-  await pair.json("address after connecting again", ["container-inspect", "c1"], (documents) => networksOf(documents).n1?.IPAddress);
+  await pair.json<ContainerDocument>(
+    "address after connecting again",
+    ["container-inspect", "c1"],
+    (documents) => networksOf(documents).n1?.IPAddress,
+  );
   await pair.both(["remove", "c1"]);
-  await pair.json("network after a removal", ["network", "inspect", "n3"], (documents) => Object.keys(documents[0].Containers));
+  await pair.json<NetworkDocument>("network after a removal", ["network", "inspect", "n3"], (documents) =>
+    Object.keys(documents[0].Containers),
+  );
   await pair.clean();
 }

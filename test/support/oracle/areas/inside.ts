@@ -1,17 +1,24 @@
 // What a program in a container sees: interfaces, addresses, routes, files and settings of the kernel.
 import type { Pair } from "../pair.ts";
 
+interface Address {
+  family: string;
+  scope: string;
+  local: string;
+  prefixlen: number;
+  broadcast?: string;
+}
+
+function addressLine({ family, scope, local, prefixlen, broadcast }: Address): string {
+  return `${family} ${scope === "link" ? "link-local" : local}/${prefixlen} ${scope}${broadcast ? ` brd ${broadcast}` : ""}`;
+}
+
 /** Returns the interfaces from `ip -j`, without the loopback. */
-function links(text: string) {
-  return JSON.parse(text)
-    .filter(({ ifname }: any) => ifname !== "lo")
-    .map(({ ifname, mtu, addr_info }: any) => {
-      const addresses = addr_info.map(
-        (one: any) =>
-          `${one.family} ${one.scope === "link" ? "link-local" : one.local}/${one.prefixlen} ${one.scope}${one.broadcast ? ` brd ${one.broadcast}` : ""}`,
-      );
-      return `${ifname} mtu ${mtu}\n${addresses.sort().join("\n")}`;
-    })
+function links(text: string): string {
+  const all: { ifname: string; mtu: number; addr_info: Address[] }[] = JSON.parse(text);
+  return all
+    .filter(({ ifname }) => ifname !== "lo")
+    .map(({ ifname, mtu, addr_info }) => `${ifname} mtu ${mtu}\n${addr_info.map(addressLine).sort().join("\n")}`)
     .sort()
     .join("\n");
 }
@@ -89,7 +96,7 @@ async function files(pair: Pair, what: string) {
   await pair.printed(`${what}: /etc/hostname`, ["exec", "c1", "cat", "/etc/hostname"]);
 }
 
-export async function inside(pair: Pair) {
+export async function inside(pair: Pair): Promise<void> {
   for (const { what, start, joins = [] } of CONTAINERS) {
     const text = [...start, ...joins.flat()].join(" ");
     const needed = Object.entries(NETWORKS).filter(([name]) => new RegExp(`\\b${name}\\b`).test(text));

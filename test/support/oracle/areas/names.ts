@@ -57,7 +57,7 @@ function answer(text: string) {
     .join("\n");
 }
 
-export async function names(pair: Pair) {
+export async function names(pair: Pair): Promise<void> {
   await pair.each(async (side) => {
     side.machine.serveOutside([process.execPath, SERVER], `${side.name}-dns`);
     return side.machine.do([

@@ -27,7 +27,7 @@ const NETWORKS: readonly (readonly [string, readonly string[]])[] = [
   ["macvlan on a parent", ["-d", "macvlan", "-o", "parent=uplink", "--subnet", "10.31.0.0/24"]],
 ];
 
-export async function networks(pair: Pair) {
+export async function networks(pair: Pair): Promise<void> {
   for (const name of ["host", "none", "bridge"]) await pair.json(`predefined ${name}`, ["network", "inspect", name]);
   for (const [what, flags] of NETWORKS) {
     await pair.both(["network", "create", ...flags, "n1"]);

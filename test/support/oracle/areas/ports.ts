@@ -1,4 +1,5 @@
 // Publishing: which forms of -p are accepted, what `port` prints, and from where a container is reached.
+import type { ContainerDocument } from "../documents.ts";
 import { HOST_ADDRESS, HOST_ADDRESS6, OUTSIDE_ADDRESS } from "../machine.ts";
 import type { Pair } from "../pair.ts";
 
@@ -53,7 +54,7 @@ const chosen = (text: string) =>
     .join("\n")
     .trim();
 
-const chosenTree = (value: any): any =>
+const chosenTree = (value: unknown): unknown =>
   JSON.parse(JSON.stringify(value).replace(/"HostPort":"(3[2-9]\d{3}|[45]\d{4}|6[0-5]\d{3})"/g, '"HostPort":"<chosen>"'));
 
 /** Returns a line of the container's answer on `port`, or an empty string. */
@@ -66,7 +67,7 @@ const ask = (address: string, port: string, flags: string[] = []) => [
   `http://${address.includes(":") ? `[${address}]` : address}:${port}/who`,
 ];
 
-export async function ports(pair: Pair) {
+export async function ports(pair: Pair): Promise<void> {
   await pair.both(["network", "create", "--subnet", "10.121.0.0/24", "a"], ["start", "holder", "--network", "a", "-p", "8000:80"]);
   await pair.each(async (side) => {
     side.machine.serve([process.execPath, "-e", "require('net').createServer().listen(7000,'0.0.0.0')"], `${side.name}-holder`);
@@ -75,7 +76,9 @@ export async function ports(pair: Pair) {
   for (const [what, flags] of FORMS) {
     await pair.both(["start", "c1", "--network", "a", ...flags]);
     await pair.printed(`port: ${what}`, ["port", "c1"], { edit: chosen });
-    await pair.json(`inspect: ${what}`, ["container-inspect", "c1"], (documents) => chosenTree(documents[0].NetworkSettings.Ports));
+    await pair.json<ContainerDocument>(`inspect: ${what}`, ["container-inspect", "c1"], (documents) =>
+      chosenTree(documents[0].NetworkSettings.Ports),
+    );
     await pair.both(["remove", "c1"]);
   }
   for (const [what, flags] of REFUSALS) {
@@ -95,7 +98,7 @@ export async function ports(pair: Pair) {
   await pair.clean();
 }
 
-export async function reach(pair: Pair) {
+export async function reach(pair: Pair): Promise<void> {
   await pair.both(
     ["network", "create", "--ipv6", "--subnet", "10.131.0.0/24", "--subnet", "fd00:131::/64", "a"],
     ["network", "create", "--subnet", "10.132.0.0/24", "b"],

@@ -84,7 +84,7 @@ const REFUSALS: readonly (readonly [string, readonly string[]])[] = [
   ["from a configuration, with an option", ["--config-from", "settings", "-o", "com.docker.network.driver.mtu=1400", "n1"]],
 ];
 
-export async function refusals(pair: Pair) {
+export async function refusals(pair: Pair): Promise<void> {
   await pair.both(
     ["network", "create", "--subnet", "10.60.0.0/24", "-o", "com.docker.network.bridge.name=orctaken", "taken"],
     ["network", "create", "--config-only", "--subnet", "10.70.0.0/24", "settings"],

@@ -1,6 +1,7 @@
 // Overlay networks and services of a cluster of one host, as the command line and the API show them. Docker's services have no replicas, so
 // that nothing is started and scheduled, and Weft's no members.
 import { setTimeout as wait } from "node:timers/promises";
+import type { NetworkDocument, NodeDocument, ServiceDocument } from "../documents.ts";
 import type { Pair } from "../pair.ts";
 
 /** what is asked for -> arguments of `service create`, the name last */
@@ -68,7 +69,7 @@ const NETWORKS = ["network", "ls", "--filter", "driver=overlay", "--format", "{{
 const sorted = (text: string) => text.split("\n").sort().join("\n").trim();
 
 /** The parts of `service inspect` that matter to Docker users. */
-const specification = ([document]: any[]) => ({
+const specification = ([document]: ServiceDocument[]) => ({
   Spec: { Name: document?.Spec?.Name, Labels: document?.Spec?.Labels, EndpointSpec: document?.Spec?.EndpointSpec },
   Endpoint: { Spec: document?.Endpoint?.Spec, Ports: document?.Endpoint?.Ports },
   networks: document?.Endpoint?.VirtualIPs?.length,
@@ -122,8 +123,11 @@ async function ingress(pair: Pair) {
     "10.82.0.0/24",
     "in2",
   ]);
-  await pair.json("that ingress network", ["network", "inspect", "in2"], ([{ Name, Ingress, Attachable, IPAM }]) => ({
-    ...{ Name, Ingress, Attachable, Config: IPAM.Config },
+  await pair.json<NetworkDocument>("that ingress network", ["network", "inspect", "in2"], ([{ Name, Ingress, Attachable, IPAM }]) => ({
+    Name,
+    Ingress,
+    Attachable,
+    Config: IPAM.Config,
   }));
 }
 
@@ -137,8 +141,12 @@ async function nodes(pair: Pair) {
     await pair.printed(`node ls after ${availability}`, ["node", "ls", ...format]);
   }
   await pair.both(["node", "update", "--availability", "active", "--label-add", "rack=7", "oracle"]);
-  await pair.json("node inspect", ["node", "inspect", "self"], ([{ Spec, Description, Status, ManagerStatus }]) => ({
-    ...{ Spec, Hostname: Description.Hostname, Status, Leader: ManagerStatus.Leader, Reachability: ManagerStatus.Reachability },
+  await pair.json<NodeDocument>("node inspect", ["node", "inspect", "self"], ([{ Spec, Description, Status, ManagerStatus }]) => ({
+    Spec,
+    Hostname: Description.Hostname,
+    Status,
+    Leader: ManagerStatus.Leader,
+    Reachability: ManagerStatus.Reachability,
   }));
   await pair.refused("update of an unknown node", ["node", "update", "--availability", "drain", "nosuch"]);
   await pair.refused("removal of the host itself", ["node", "rm", "oracle"]);
@@ -146,7 +154,7 @@ async function nodes(pair: Pair) {
   await pair.printed("promotion of a manager", ["node", "promote", "oracle"]);
 }
 
-export async function services(pair: Pair) {
+export async function services(pair: Pair): Promise<void> {
   await pair.refused("node ls without a cluster", ["node", "ls"]);
   await pair.refused("leaving without a cluster", ["swarm", "leave"]);
   await pair.both(
