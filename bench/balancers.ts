@@ -6,9 +6,7 @@
 //   haproxy    client ── bridge ── host: haproxy in TCP mode ── bridge ── server
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Lab } from "../scripts/lab.ts";
-import { inNamespace } from "../scripts/lab.ts";
-import { run } from "../scripts/steps.mjs";
+import type { Lab } from "../scripts/lab/lab.ts";
 import type { Subject } from "./topology.ts";
 
 /** What this file needs from topology.ts. */
@@ -72,7 +70,7 @@ async function byNftables(ground: Ground): Promise<Subject> {
     chain from { type nat hook postrouting priority 100; ip daddr 10.220.0.12 masquerade; }
   }`;
   const { lab } = ground;
-  await run(inNamespace(lab.namespacePath("nf"), ["nft", "-f", "-"]), { input: rules });
+  await lab.run("nf", ["nft", "-f", "-"], { input: rules });
   const path = { client: lab.namespacePath("nf1"), server: lab.namespacePath("nf2"), serverAddress: "10.220.0.12", daemons: [] };
   return { ...path, key: "nftables", title: "nftables map, kernel bridge", address: "10.220.0.100" };
 }
@@ -94,7 +92,7 @@ async function byHaproxy(ground: Ground): Promise<Subject> {
 }
 
 /** Starts haproxy in a namespace, and returns its pid. */
-export function startHaproxy(lab: Lab, short: string, lines: string[]) {
+export function startHaproxy(lab: Lab, short: string, lines: string[]): number {
   const folder = join(lab.folder, short);
   mkdirSync(folder, { recursive: true });
   const path = join(folder, "haproxy.cfg");
@@ -110,7 +108,7 @@ export async function balancerSubjects(ground: Ground): Promise<Subject[]> {
 }
 
 /** Starts the small HTTP server in a namespace. */
-export function serveHttp(lab: Lab, short: string) {
+export function serveHttp(lab: Lab, short: string): void {
   const answer = '  http-request return status 200 content-type text/plain string "ok"';
   const settings = ["defaults", "  mode http", "  option httpclose", "  timeout client 5s", "  timeout server 5s", "  timeout connect 5s"];
   startHaproxy(lab, short, [...settings, "frontend web", `  bind :${HTTP_PORT}`, `  bind :${DIRECT_PORT}`, answer]);

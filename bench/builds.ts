@@ -2,15 +2,14 @@
 // daemons run at the same time, with default settings. In each round, all builds and the kernel's plain VXLAN take turns in random order.
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { importSupport } from "../test/runner/import-support.ts";
+import { optimisedCheckout } from "../test/support/packages/earlier.ts";
 import { serveHttp } from "./balancers.ts";
-import { soon } from "./mesh.ts";
 import { silence } from "./restart.ts";
 import { measure as roundTrips } from "./rtt.ts";
 import { newConnections } from "./service.ts";
 import { throughput } from "./tcp.ts";
-import type { Subject } from "./topology.ts";
-import { kernelOverlay, lab, startDaemon, weftPair } from "./topology.ts";
+import { soon } from "./time.ts";
+import { kernelOverlay, lab, type Subject, startDaemon, weftPair } from "./topology.ts";
 
 export const OTHERS = process.env.WEFT_OTHER?.split(",") ?? [];
 const [OWN, KERNEL] = ["this build", "kernel, unencrypted"];
@@ -29,18 +28,14 @@ export const metrics = {
 };
 
 /** Returns the folder of a build, which is named by that folder or by its commit. */
-export async function checkoutOf(name: string) {
-  if (existsSync(join(name, "bin/weft"))) return resolve(name);
-  const [earlier] = await importSupport("packages/earlier.ts");
-  return (earlier as typeof import("../test/support/packages/earlier.ts")).optimisedCheckout(name);
-}
+export const checkoutOf = (name: string): string => (existsSync(join(name, "bin/weft")) ? resolve(name) : optimisedCheckout(name));
 
 /** Returns the plain and the encrypted path of each subject. */
 async function prepare() {
-  const paths: Map<string, Subject[]> = new Map([[KERNEL, [await kernelOverlay("ok", "10.225.99", true)]]]);
+  const paths = new Map<string, Subject[]>([[KERNEL, [await kernelOverlay("ok", "10.225.99", true)]]]);
   serveHttp(lab, "okb1");
   for (const [at, name] of [OWN, ...OTHERS].entries()) {
-    paths.set(name, await weftPair(`o${at}`, `10.225.${at}`, name === OWN ? undefined : await checkoutOf(name)));
+    paths.set(name, await weftPair(`o${at}`, `10.225.${at}`, name === OWN ? undefined : checkoutOf(name)));
     serveHttp(lab, `o${at}b1`);
   }
   // The servers take a moment to listen.

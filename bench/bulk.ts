@@ -1,7 +1,9 @@
 // How long does it take to create, connect and remove 500 sandboxes: by a client with a pool of concurrent calls, and by one that makes one
 // call after another? And how much memory does the daemon use with all of them?
 import { readFileSync } from "node:fs";
+import { residentBytes } from "./cpu.ts";
 import { createSandbox, each, makeFleet, namesOf, POOL, removeSandbox } from "./fleet.ts";
+import { durationMs } from "./time.ts";
 
 export const subjects = ["pool of 16 calls", "one call after another"];
 
@@ -19,21 +21,16 @@ const ENGINE_KB = 160 * 1024;
 
 /** Returns the resident memory of the process, and of the mapping with the engine's memory. */
 function memoryOf(pid: number) {
-  const residentKb = Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
   const sizes = readFileSync(`/proc/${pid}/smaps`, "utf8").matchAll(/^Size:\s+(\d+) kB(?:.*\n)*?Rss:\s+(\d+) kB/gm);
   const engineKb = [...sizes].find(([, size]) => Number(size) === ENGINE_KB)?.[2];
-  return { residentMb: (residentKb * 1024) / 1e6, engineMb: (Number(engineKb) * 1024) / 1e6 };
+  return { residentMb: residentBytes(pid) / 1e6, engineMb: (Number(engineKb) * 1024) / 1e6 };
 }
 
-async function seconds(work: () => Promise<unknown>) {
-  const started = performance.now();
-  await work();
-  return (performance.now() - started) / 1000;
-}
+const seconds = async (work: () => Promise<unknown>): Promise<number> => (await durationMs(work)) / 1000;
 
 let rounds = 0;
 
-export async function measure(subject: string) {
+export async function measure(subject: string): Promise<Record<keyof typeof metrics, number>> {
   const lanes = LANES[subject as keyof typeof LANES];
   const fleet = await makeFleet(`b${rounds++}`);
   try {

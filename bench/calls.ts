@@ -18,14 +18,19 @@ export const metrics = {
 const PORT = 7803;
 const BYTES = 64;
 
-export async function measure(subject: Subject, options: { seconds: number }) {
+export async function measure(subject: Subject, options: { seconds: number }): Promise<Record<string, number>> {
   const echo = await serve(subject.server, [SENDER, "echo", subject.address, String(PORT)], /^ready\n/);
   const sample: Record<string, number> = {};
   try {
     for (const rate of RATES) {
       const before = subject.daemons.map(processSeconds);
       const started = performance.now();
-      const result = await ask(subject.client, [SENDER, "rtt", subject.address, ...[PORT, BYTES, options.seconds, rate].map(String)]);
+      const result = await ask<{ p50Us: number }>(subject.client, [
+        SENDER,
+        "rtt",
+        subject.address,
+        ...[PORT, BYTES, options.seconds, rate].map(String),
+      ]);
       sample[`at${rate}Us`] = result.p50Us;
       if (rate !== 100 || subject.daemons.length === 0) continue;
       const used = subject.daemons.map((pid, i) => processSeconds(pid) - (before[i] ?? 0));

@@ -2,19 +2,23 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 
 export const SENDER = join(ROOT, "build/sender/release/weft-sender");
 const READY_MS = 5000;
 
+export interface Server {
+  /** Closes its stdin, waits for it to end, and returns the rest of its output. `signal` is for servers that don't read stdin. */
+  end(signal?: NodeJS.Signals): Promise<string>;
+}
+
 /**
- * Starts a server in a namespace, and waits until it reports that it is listening. `end` closes its stdin, waits for it to end, and returns
- * the rest of its output.
+ * Starts a server in a namespace, and waits until it reports that it is listening.
  * @param session detached: in its own session, like daemons. The kernel divides processors between sessions
  */
-export async function serve(namespacePath: string, argv: string[], ready: RegExp, session?: { detached: boolean }) {
-  const [program = "", ...rest] = inNamespace(namespacePath, argv);
+export async function serve(namespacePath: string, argv: string[], ready: RegExp, session?: { detached: boolean }): Promise<Server> {
+  const [program, ...rest] = inNamespace(namespacePath, argv);
   const child = spawn(program, rest, { stdio: ["pipe", "pipe", "pipe"], ...session });
   let output = "";
   let errors = "";
@@ -38,8 +42,7 @@ export async function serve(namespacePath: string, argv: string[], ready: RegExp
     throw error;
   });
   return {
-    /** For servers that don't read stdin. */
-    async end(signal?: NodeJS.Signals) {
+    async end(signal) {
       child.stdin.end();
       if (signal) child.kill(signal);
       await closed;
@@ -48,21 +51,29 @@ export async function serve(namespacePath: string, argv: string[], ready: RegExp
   };
 }
 
-export type Open = ReturnType<typeof open>;
+/** A program with which lines are exchanged. */
+export interface Open {
+  readonly pid: number;
+  write(text: string): void;
+  onLine(take: (line: string) => void): void;
+  /** Resolves with the next matching line. Null: it didn't arrive in time. */
+  line(wanted: (line: string) => boolean, ms: number): Promise<string | null>;
+  /** @param signal for programs that don't end when their standard input does */
+  end(signal?: NodeJS.Signals): Promise<void>;
+}
 
 /** Starts a program in a namespace, and exchanges lines with it. */
-export function open(namespacePath: string, argv: string[]) {
-  const [program = "", ...rest] = inNamespace(namespacePath, argv);
+export function open(namespacePath: string, argv: string[]): Open {
+  const [program, ...rest] = inNamespace(namespacePath, argv);
   const child = spawn(program, rest, { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface({ input: child.stdout });
   const closed = new Promise((resolve) => child.on("close", resolve));
   return {
     pid: child.pid as number,
-    write: (text: string) => child.stdin.write(text),
-    onLine: (take: (line: string) => void) => void lines.on("line", take),
-    /** Resolves with the next matching line; null: it didn't arrive in time. */
-    line: (wanted: (line: string) => boolean, ms: number) =>
-      new Promise((resolve: (line: string | null) => void) => {
+    write: (text) => child.stdin.write(text),
+    onLine: (take) => void lines.on("line", take),
+    line: (wanted, ms) =>
+      new Promise((resolve) => {
         const end = (line: string | null) => {
           clearTimeout(timer);
           lines.off("line", take);
@@ -72,8 +83,7 @@ export function open(namespacePath: string, argv: string[]) {
         const timer = setTimeout(end, ms, null);
         lines.on("line", take);
       }),
-    /** @param signal for programs that don't end when their standard input does */
-    async end(signal?: NodeJS.Signals) {
+    async end(signal) {
       child.stdin.end();
       if (signal) child.kill(signal);
       await closed;
@@ -81,8 +91,8 @@ export function open(namespacePath: string, argv: string[]) {
   };
 }
 
-/** Runs a program that prints JSON. */
-export async function ask(namespacePath: string, argv: string[]) {
+/** Runs a program that prints JSON with these fields. */
+export async function ask<T>(namespacePath: string, argv: string[]): Promise<T> {
   const output = await run(inNamespace(namespacePath, argv));
   return JSON.parse(output);
 }

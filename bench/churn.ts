@@ -1,8 +1,7 @@
 // Unrest in a cluster: 20 sandboxes a second come and go, and the last host loses its link every other moment.
 import { setTimeout as wait } from "node:timers/promises";
-import { plug } from "../scripts/link.ts";
-import type { Member } from "./cluster-hosts.ts";
-import { createSandbox, LINK, members, nextName, removeSandbox } from "./cluster-hosts.ts";
+import { plug } from "../scripts/lab/link.ts";
+import { createSandbox, LINK, type Member, members, nextName, removeSandbox } from "./cluster-hosts.ts";
 import { lab } from "./topology.ts";
 
 const INTERVAL_MS = 50;
@@ -13,9 +12,9 @@ const FLAP_MS = 2000;
 const AT_ONCE = 40;
 
 /** Returns the result of `work`, which receives the hosts that don't flap. */
-export async function withChurn<T>(work: (hosts: Member[]) => Promise<T>) {
+export async function withChurn<T>(work: (hosts: Member[]) => Promise<T>): Promise<T> {
   const hosts = members.slice(0, -1);
-  const flapping = members.at(-1) as Member;
+  const flapping = members.at(-1)!;
   let isOver = false;
   let living = 0;
   const live = async (host: Member) => {
@@ -29,7 +28,7 @@ export async function withChurn<T>(work: (hosts: Member[]) => Promise<T>) {
   const churn = async () => {
     const lives = [];
     for (let n = 0; !isOver; n++) {
-      if (living < AT_ONCE) lives.push(live(hosts[n % hosts.length] as Member));
+      if (living < AT_ONCE) lives.push(live(hosts[n % hosts.length]!));
       await wait(INTERVAL_MS);
     }
     await Promise.all(lives);

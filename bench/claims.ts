@@ -4,31 +4,27 @@
 //   node claims.ts STATE-FOLDER-OF-AN-ABSENT-HOST MANAGER NETWORK-ID [ETCD-FOLDER]
 //
 // MANAGER "self": the absent host is a manager, and asks itself.
-import { absentHost, absentManager, load, ownEtcd } from "./absent-host.ts";
+import { EtcdClient } from "../src/store/etcd/client.ts";
+import { absentHost, absentManager, ownEtcd } from "./absent-host.ts";
+import { median } from "./statistics.ts";
+import { durationMs } from "./time.ts";
 
 const [folder = "", place = "", networkId = "", etcd] = process.argv.slice(2);
 const COUNT = 300;
 const VALUE = Buffer.alloc(100, "x");
 
-async function timed(work: () => Promise<unknown>) {
-  const started = performance.now();
-  await work();
-  return performance.now() - started;
-}
-const median = (samples: number[]) => samples.sort((a, b) => a - b)[samples.length >> 1] ?? Number.NaN;
-
 const { link, end } = await (place === "self" ? absentManager(folder) : absentHost(folder, place));
-const { EtcdClient } = await load("store/etcd/client.js");
 const client = etcd === undefined ? null : new EtcdClient(ownEtcd(etcd));
-const [claims, transactions] = [[] as number[], [] as number[]];
-const claimed = [] as { ipv4: string }[];
+const claims: number[] = [];
+const transactions: number[] = [];
+const claimed: { ipv4: string | null }[] = [];
 for (let n = 0; n < COUNT; n++) {
-  claims.push(await timed(async () => claimed.push(await link.claim({ networkId, ipv4: null, ipv6: null }))));
+  claims.push(await durationMs(async () => claimed.push(await link.claim({ networkId, ipv4: null, ipv6: null }))));
   if (client === null) continue;
   const key = Buffer.from(`bench/${n}`);
-  transactions.push(await timed(() => client.txn({ success: [{ requestPut: { key, value: VALUE } }] })));
+  transactions.push(await durationMs(() => client.txn({ success: [{ requestPut: { key, value: VALUE } }] })));
 }
-await link.release(claimed.map(({ ipv4 }) => ({ networkId, address: ipv4.split("/")[0] })));
+await link.release(claimed.map(({ ipv4 }) => ({ networkId, address: ipv4?.split("/")[0] ?? "" })));
 if (client !== null)
   await client.txn({ success: [{ requestDeleteRange: { key: Buffer.from("bench/"), rangeEnd: Buffer.from("bench0") } }] });
 await end();

@@ -2,10 +2,11 @@
 //
 // Each host has a sandbox with bench/reach.ts, which finds out when endpoints of other hosts are there.
 import { join } from "node:path";
-import { connect } from "../scripts/link.ts";
+import { connect } from "../scripts/lab/link.ts";
 import { ROOT, StepError } from "../scripts/steps.mjs";
-import type { Open } from "./child.ts";
-import { open } from "./child.ts";
+import { ApiClient } from "../src/api/client.ts";
+import { type Open, open } from "./child.ts";
+import { now } from "./time.ts";
 import { lab, namespace, socketOf, startDaemon } from "./topology.ts";
 
 export interface Member {
@@ -13,7 +14,7 @@ export interface Member {
   address: string;
   /** its pid */
   daemon: number;
-  client: import("../src/api/client.ts").ApiClient;
+  client: ApiClient;
   /** bench/reach.ts in a sandbox */
   eye: Open;
 }
@@ -32,26 +33,26 @@ let serial = 0;
 let isLinked = false;
 
 /** Connects the hosts if necessary. */
-export async function link() {
+export async function link(): Promise<void> {
   if (isLinked) return;
   isLinked = true;
   for (const { name } of PLACES) await namespace(name);
   await connect(lab, LINK, PLACES);
 }
 
-/** The machine's monotonic clock, as in bench/reach.ts. */
-export const now = () => Number(process.hrtime.bigint()) / 1e6;
-
 /** Returns a name that no sandbox has used. */
-export const nextName = () => `s${serial++}`;
+export const nextName = (): string => `s${serial++}`;
 
-export const createSandbox = ({ client }: Member, name: string) =>
-  client.call("sandbox", "Create", { name, attachments: [{ network: NETWORK }], dns: DNS });
+export async function createSandbox({ client }: Member, name: string): Promise<void> {
+  await client.call("sandbox", "Create", { name, attachments: [{ network: NETWORK }], dns: DNS });
+}
 
-export const removeSandbox = ({ client }: Member, name: string) => client.call("sandbox", "Remove", { sandbox: name, force: true });
+export async function removeSandbox({ client }: Member, name: string): Promise<void> {
+  await client.call("sandbox", "Remove", { sandbox: name, force: true });
+}
 
 /** Resolves with the time at which a member reaches the sandbox with this name. */
-export async function reached({ eye, name: at }: Member, name: string) {
+export async function reached({ eye, name: at }: Member, name: string): Promise<number> {
   eye.write(`${name}\n`);
   const line = await eye.line((text) => text.startsWith(`${name} `), REACHED_MS);
   if (line === null) throw new StepError(`${name} isn't reached from ${at} within ${REACHED_MS / 1000} s`);
@@ -59,14 +60,13 @@ export async function reached({ eye, name: at }: Member, name: string) {
 }
 
 /** Grows or shrinks the cluster. For each host that joined, returns how many seconds passed until its first sandbox was reachable. */
-export async function resize(count: number) {
+export async function resize(count: number): Promise<number[]> {
   await link();
-  while (members.length > count) await leave(members.pop() as Member);
+  while (members.length > count) await leave(members.pop()!);
   const seconds = [];
   while (members.length < count) {
-    const place = PLACES[members.length] as (typeof PLACES)[0];
+    const place = PLACES[members.length]!;
     const daemon = await startDaemon(place.name, place.address);
-    const { ApiClient } = await import(join(ROOT, "build/dist/src/api/client.js"));
     const client = new ApiClient(socketOf(place.name));
     const started = now();
     await enter(client);
@@ -96,7 +96,7 @@ async function enter(client: Member["client"]) {
 
 async function lookFrom({ client }: Member, sandbox: string) {
   const found = await client.call("sandbox", "Inspect", { sandbox });
-  const eye = open((found.sandbox as { namespacePath: string }).namespacePath, [process.execPath, join(ROOT, "bench/reach.ts")]);
+  const eye = open(found.sandbox!.namespacePath, [process.execPath, join(ROOT, "bench/reach.ts")]);
   await eye.line((text) => text === "ready", REACHED_MS);
   return eye;
 }
@@ -114,7 +114,7 @@ async function leave({ client, daemon, eye }: Member) {
  * Watches the events of all other members. Resolves when the watch has started, with a promise of the time at which all of them have
  * reported a state of this member: "down", "ready".
  */
-export async function watch(of: Member, state: string) {
+export async function watch(of: Member, state: string): Promise<{ known: Promise<number> }> {
   const over = new AbortController();
   const filters = ["type=node", `event=${state}`];
   const streams = members

@@ -1,18 +1,16 @@
 // How fast do the hosts of a cluster learn of each other, and what does it cost? An endpoint counts as reached when a connection to its
 // name is answered in a sandbox of another host. serf runs on the same hosts in turn with Weft.
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
 import { onPath } from "../scripts/on-path.mjs";
-import { ROOT, run } from "../scripts/steps.mjs";
+import { ROOT } from "../scripts/steps.mjs";
 import { withChurn } from "./churn.ts";
-import type { Member } from "./cluster-hosts.ts";
-import { createSandbox, members, NETWORK, nextName, now, PLACES, reached, removeSandbox, resize, watch } from "./cluster-hosts.ts";
-import { processSeconds } from "./cpu.ts";
+import { createSandbox, type Member, members, NETWORK, nextName, PLACES, reached, removeSandbox, resize, watch } from "./cluster-hosts.ts";
+import { processSeconds, residentBytes } from "./cpu.ts";
 import { count } from "./port-traffic.ts";
-import { summary } from "./report.ts";
 import { SERF_PORT, serfs } from "./serf.ts";
+import { median, p99 } from "./statistics.ts";
+import { now } from "./time.ts";
 import { lab, startDaemon } from "./topology.ts";
 
 const SIZES = { "3 hosts": 3, "10 hosts": 10, "serf, 3 hosts": 3, "serf, 10 hosts": 10 };
@@ -45,13 +43,14 @@ const MANY = 10_000;
 const SETTLE_MS = 3000;
 const PORT = 7946;
 
-const at = (n: number) => members[n % members.length] as Member;
+const at = (n: number) => members[n % members.length]!;
 /** The last host gets killed, and flaps. */
 const last = () => at(members.length - 1);
 
 /** Creates sandboxes one at a time on all hosts in turn, and connects to each from the next host. */
-export async function reaches(hosts: Member[]) {
-  const [created, found] = [[] as number[], [] as number[]];
+export async function reaches(hosts: Member[]): Promise<{ createMs: number; p50: number; p99: number }> {
+  const created: number[] = [];
+  const found: number[] = [];
   for (let n = 0; n < SAMPLES; n++) {
     const [host, other] = [hosts[n % hosts.length], hosts[(n + 1) % hosts.length]];
     if (!host || !other) break;
@@ -65,8 +64,7 @@ export async function reaches(hosts: Member[]) {
     found.push(Math.max(0, (await answer) - ready));
     await removeSandbox(host, name);
   }
-  const p99 = found.sort((a, b) => a - b)[Math.ceil(found.length * 0.99) - 1] ?? Number.NaN;
-  return { createMs: summary(created).median, p50: summary(found).median, p99 };
+  return { createMs: median(created), p50: median(found), p99: p99(found) };
 }
 
 /** Kills the last host's daemon and restarts it. Returns how many seconds passed until all others knew, and the result of `meanwhile`. */
@@ -94,7 +92,7 @@ async function idle(hosts: string[], port: number, daemons: number[]) {
   return { udpBytes: udp / seconds / hosts.length, tcpBytes: tcp / seconds / hosts.length, busiest: Math.max(...used) / seconds };
 }
 
-const residentMb = (pid: number) => Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024;
+const residentMb = (pid: number): number => residentBytes(pid) / 2 ** 20;
 
 /** Publishes endpoints for a host whose daemon isn't running. Returns a worker's memory before and after. */
 async function withMany(absent: Member) {
@@ -103,7 +101,7 @@ async function withMany(absent: Member) {
   const { networks } = await worker.client.call("network", "List", {});
   const network = networks.find(({ name }) => name === NETWORK)?.id ?? "";
   const argv = [process.execPath, join(ROOT, "bench/absent.ts"), join(lab.folder, absent.name, "state"), network, String(MANY)];
-  await run(inNamespace(lab.namespacePath(absent.name), argv));
+  await lab.run(absent.name, argv);
   for (let known = 0; known < MANY; await wait(100)) {
     const { node } = await worker.client.call("cluster", "InspectNode", { node: absent.name });
     known = node?.endpoints ?? 0;
@@ -121,7 +119,7 @@ export async function measure(subject: string): Promise<Record<string, number>> 
     const { udpBytes, tcpBytes } = await idle(places, SERF_PORT, []);
     for (let n = 0; n < KILLS; n++) seconds.push(await agents.kill());
     await agents.end();
-    return { downSeconds: summary(seconds).median, udpBytes, tcpBytes };
+    return { downSeconds: median(seconds), udpBytes, tcpBytes };
   }
   const joins = await resize(size);
   await wait(CALM_MS);
@@ -137,10 +135,17 @@ export async function measure(subject: string): Promise<Record<string, number>> 
   const [lastSeconds, many] = await kill(withMany);
   seconds.push(lastSeconds);
   return {
-    joinSeconds: summary(joins).median,
-    ...{ createMs: quiet.createMs, reachP50Ms: quiet.p50, reachP99Ms: quiet.p99 },
+    joinSeconds: median(joins),
+    createMs: quiet.createMs,
+    reachP50Ms: quiet.p50,
+    reachP99Ms: quiet.p99,
     ...(busy && { churnP50Ms: busy.p50, churnP99Ms: busy.p99 }),
-    ...{ downSeconds: summary(seconds).median, udpBytes, tcpBytes, percentOfCore: busiest * 100, residentMb: own },
-    ...{ endpointsMb: many.after - many.before, manyResidentMb: many.after },
+    downSeconds: median(seconds),
+    udpBytes,
+    tcpBytes,
+    percentOfCore: busiest * 100,
+    residentMb: own,
+    endpointsMb: many.after - many.before,
+    manyResidentMb: many.after,
   };
 }

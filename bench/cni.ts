@@ -4,7 +4,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { ROOT } from "../scripts/steps.mjs";
 import { each, makeFleet, namesOf } from "./fleet.ts";
-import { summary } from "./report.ts";
+import { median } from "./statistics.ts";
 import { lab, namespace, socketOf } from "./topology.ts";
 
 export const subjects = ["weft-cni"];
@@ -47,16 +47,16 @@ function startTime() {
   return (performance.now() - started) / STARTS;
 }
 
-async function median(command: string, containers: string[]) {
+async function medianMs(command: string, containers: string[]) {
   const times: number[] = [];
   for (const container of containers) times.push(await plugin(command, container));
-  return summary(times).median;
+  return median(times);
 }
 
 const containers = namesOf(CROWD, "pod");
 let prepared = false;
 
-export async function measure() {
+export async function measure(): Promise<Record<keyof typeof metrics, number>> {
   if (!prepared) {
     (await makeFleet(HOST)).client.close();
     await each(containers, 4, namespace);
@@ -64,8 +64,8 @@ export async function measure() {
   prepared = true;
   const samples = containers.slice(0, SAMPLES);
   const startMs = startTime();
-  const addMs = await median("ADD", samples);
-  const delMs = await median("DEL", samples);
+  const addMs = await medianMs("ADD", samples);
+  const delMs = await medianMs("DEL", samples);
   const started = performance.now();
   await Promise.all(containers.map((container) => plugin("ADD", container)));
   const crowdMs = performance.now() - started;

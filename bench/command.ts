@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { ROOT } from "../scripts/steps.mjs";
 import { makeFleet } from "./fleet.ts";
+import { median } from "./statistics.ts";
 import { socketOf } from "./topology.ts";
 
 export const subjects = ["weft network ls"];
@@ -24,10 +25,10 @@ function timed(argv: string[]) {
 
 let prepared = false;
 
-export async function measure() {
+export async function measure(): Promise<Record<keyof typeof metrics, number>> {
   if (!prepared) (await makeFleet(HOST)).client.close();
   prepared = true;
   const command = [join(ROOT, "bin/weft"), "network", "ls", "--socket", socketOf(`fleet-${HOST}`)];
-  const ratios = Array.from({ length: PAIRS }, () => timed(command) / timed(["node", "-e", "0"])).sort((a, b) => a - b);
-  return { toNode: ratios[PAIRS / 2] as number };
+  const ratios = Array.from({ length: PAIRS }, () => timed(command) / timed(["node", "-e", "0"]));
+  return { toNode: median(ratios) };
 }

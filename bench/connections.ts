@@ -5,9 +5,9 @@
 // Both networks take turns, a second each, and the result is the median of the pairs. Each turn has a new client container, because
 // sockets in TIME_WAIT slow an old one down.
 import { availableParallelism } from "node:os";
-import { StepError } from "../scripts/steps.mjs";
 import { DockerHost, IMAGE, NGINX } from "./docker-host.ts";
-import { summary } from "./report.ts";
+import { median } from "./statistics.ts";
+import { requestRate } from "./wrk.ts";
 
 export const subjects = ["Weft / Docker's bridge"];
 
@@ -23,7 +23,8 @@ const NETWORKS = ["bridge", "weft"];
 export interface Load {
   server: string;
   argv: (address: string) => string[];
-  rate: RegExp;
+  /** Finds the result in the output. Default: that of wrk. */
+  rate?: RegExp;
   pairs: number;
 }
 
@@ -31,13 +32,11 @@ export const LOADS: Record<"fresh" | "nginx" | "redis", Load> = {
   fresh: {
     server: "nginx",
     argv: (address) => ["wrk", "-t1", "-c1", "-d1s", "-H", "Connection: close", `http://${address}:80/`],
-    rate: /Requests\/sec:\s+([\d.]+)/,
     pairs: 5,
   },
   nginx: {
     server: "nginx",
     argv: (address) => ["wrk", "-t1", "-c16", "-d1s", `http://${address}:80/`],
-    rate: /Requests\/sec:\s+([\d.]+)/,
     pairs: 3,
   },
   redis: {
@@ -49,22 +48,20 @@ export const LOADS: Record<"fresh" | "nginx" | "redis", Load> = {
 };
 
 /** Returns requests per second. */
-export async function rateOn(host: DockerHost, driver: string, { server, argv, rate }: Load) {
+export async function rateOn(host: DockerHost, driver: string, { server, argv, rate }: Load): Promise<number> {
   const format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
   const address = await host.docker("inspect", "--format", format, `${server}-${driver}`);
   const output = await host.docker("run", "--rm", "--network", `on-${driver}`, IMAGE, ...argv(address));
-  const perSecond = Number(rate.exec(output)?.[1]);
-  if (!(perSecond > 0) || /Socket errors|Non-2xx/.test(output)) throw new StepError(`requests to ${server}-${driver} failed`, output);
-  return perSecond;
+  return requestRate(output, `${server}-${driver}`, rate);
 }
 
 async function ratio(host: DockerHost, load: Load) {
   const ratios = [];
   for (let pair = 0; pair < load.pairs; pair++) ratios.push((await rateOn(host, "weft", load)) / (await rateOn(host, "bridge", load)));
-  return summary(ratios).median;
+  return median(ratios);
 }
 
-export function measure() {
+export function measure(): Promise<Record<keyof typeof metrics, number>> {
   const host = new DockerHost("weft-bench-connections");
   return host.during(async () => {
     for (const driver of NETWORKS) {

@@ -1,11 +1,11 @@
-// CPU time of the whole machine, and of processes. The kernel's networking runs in softirqs that no process is charged for, so only
-// the machine's figure compares the two fairly. A daemon's own figure shows Weft's share.
+// CPU time of the whole machine, and CPU time and memory of processes. The kernel's networking runs in softirqs that no process is charged
+// for, so only the machine's figure compares the two fairly. A daemon's own figure shows Weft's share.
 import { readdirSync, readFileSync } from "node:fs";
 
 const TICKS_PER_SECOND = 100; // USER_HZ, a constant for user space
 
 /** Returns the busy time of all cores since boot, in seconds. */
-export function machineSeconds() {
+export function machineSeconds(): number {
   const [, ...fields] = (readFileSync("/proc/stat", "utf8").split("\n")[0] ?? "").trim().split(/\s+/).map(Number);
   // user nice system idle iowait irq softirq steal
   const [user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0] = fields;
@@ -13,7 +13,7 @@ export function machineSeconds() {
 }
 
 /** Returns the CPU time of a process's threads in seconds, with nanosecond resolution. */
-export function processSeconds(pid: number) {
+export function processSeconds(pid: number): number {
   let nanoseconds = 0;
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
     try {
@@ -23,4 +23,9 @@ export function processSeconds(pid: number) {
     }
   }
   return nanoseconds / 1e9;
+}
+
+/** Returns the resident memory of a process. */
+export function residentBytes(pid: number): number {
+  return 1024 * Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
 }

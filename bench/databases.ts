@@ -4,12 +4,11 @@
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { makeOnce } from "../scripts/make-once.mjs";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 import { unpack, withDependencies } from "../test/support/oracle/packages.ts";
-import { soon } from "./mesh.ts";
-import type { Subject } from "./topology.ts";
+import { soon } from "./time.ts";
 import { at, ip, kernelOverlay, lab, twoHosts, weftPair } from "./topology.ts";
 import { tunnelSubjects } from "./tunnels.ts";
 
@@ -61,10 +60,10 @@ async function prepare() {
 
 let prepared: ReturnType<typeof prepare> | undefined;
 
-export async function measure(subject: string, { seconds }: { seconds: number }) {
+export async function measure(subject: string, { seconds }: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   prepared ??= prepare();
   const { env, paths } = await prepared;
-  const { client, address } = paths[subjects.indexOf(subject)] as Subject;
+  const { client, address } = paths[subjects.indexOf(subject)]!;
   const call = (words: string) => run(inNamespace(client, [...env, ...words.split(" "), "-h", address]));
   const rate = async (words: string, pattern: RegExp) => {
     const output = await call(words);

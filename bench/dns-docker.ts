@@ -1,8 +1,6 @@
 // How many times per second can a container of Docker look up its neighbour, on Weft's network and on Docker's own bridge? Both pairs of
 // containers run side by side on one host, and are measured in turn. Docker is Debian's (test/support/oracle).
-
-import type { ChildProcess } from "node:child_process";
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ROOT, StepError } from "../scripts/steps.mjs";
@@ -30,7 +28,7 @@ const DRIVERS = ["bridge", "weft"];
 const lab = new OracleLab("weft-bench-dns");
 let machine: Machine | undefined;
 /** The pid of the asking container, by driver. */
-const askers: Map<string, string> = new Map();
+const askers = new Map<string, string>();
 
 async function output(running: Promise<{ code: number | null; stdout: string; stderr: string }>, what: string) {
   const { code, stdout, stderr } = await running;
@@ -40,7 +38,7 @@ async function output(running: Promise<{ code: number | null; stdout: string; st
 
 async function prepare() {
   await dockerPackages();
-  await lab.claim();
+  lab.claim();
   const host = new Machine(lab, "a");
   lab.machines = [host];
   await host.start();
@@ -71,7 +69,7 @@ async function rate(host: Machine, subject: string, driver: string) {
 
 let measured = 0;
 
-export async function measure(subject: string, { rounds }: { rounds: number }) {
+export async function measure(subject: string, { rounds }: { rounds: number }): Promise<Record<keyof typeof metrics, number>> {
   let isOver = true;
   let loops: ChildProcess[] = [];
   try {

@@ -4,6 +4,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../scripts/steps.mjs";
+import { ApiClient } from "../src/api/client.ts";
 import { ask } from "./child.ts";
 import { processSeconds } from "./cpu.ts";
 import { namespace, socketOf, startDaemon, weft } from "./topology.ts";
@@ -20,7 +21,7 @@ const ALIASES = 50;
 /** The other sandboxes, with ALIASES names each. */
 const OTHERS = { "2 names": 0, "1000 names": 20 };
 
-const prepared: Map<string, { daemon: number; asker: string }> = new Map();
+const prepared = new Map<string, { daemon: number; asker: string }>();
 
 async function prepare(subject: string) {
   const host = `d${prepared.size}`;
@@ -28,7 +29,6 @@ async function prepare(subject: string) {
   const daemon = await startDaemon(host, null);
   await weft(host, ["network", "create", "-d", "bridge", "--subnet", "10.219.0.0/16", "bench-dns"]);
   for (const name of ["asker", "asked"]) await weft(host, ["sandbox", "create", "--network", "bench-dns", name]);
-  const { ApiClient } = await import(join(ROOT, "build/dist/src/api/client.js"));
   const client = new ApiClient(socketOf(host));
   try {
     for (let n = 0; n < OTHERS[subject as keyof typeof OTHERS]; n++) {
@@ -36,13 +36,13 @@ async function prepare(subject: string) {
       await client.call("sandbox", "Create", { name: `other-${n}`, attachments: [{ network: "bench-dns", aliases }] });
     }
     const { sandbox } = await client.call("sandbox", "Inspect", { sandbox: "asker" });
-    return { daemon, asker: sandbox.namespacePath };
+    return { daemon, asker: sandbox!.namespacePath };
   } finally {
     client.close();
   }
 }
 
-export async function measure(subject: string) {
+export async function measure(subject: string): Promise<Record<keyof typeof metrics, number>> {
   const { daemon, asker } = prepared.get(subject) ?? (await prepare(subject));
   prepared.set(subject, { daemon, asker });
   const argv = [process.execPath, join(ROOT, "bench/dns-client.ts"), "127.0.0.11", "asked", String(SECONDS)];
@@ -51,6 +51,6 @@ export async function measure(subject: string) {
   const helper = Number(readFileSync(`/proc/${daemon}/task/${daemon}/children`, "utf8"));
   const used = () => processSeconds(daemon) + processSeconds(helper);
   const before = used();
-  const { answers, seconds } = await ask(asker, argv);
+  const { answers, seconds } = await ask<{ answers: number; seconds: number }>(asker, argv);
   return { perSecond: answers / seconds, perCore: answers / (used() - before) };
 }

@@ -7,13 +7,13 @@
 //
 // Each subject is a load, which the four take in turns of a second, in random order. Requests and new connections come one at a time, so
 // their rate is the inverse of their latency.
-
-import { inNamespace } from "../scripts/lab.ts";
-import { run, StepError } from "../scripts/steps.mjs";
+import { inNamespace } from "../scripts/lab/netns.ts";
+import { run } from "../scripts/steps.mjs";
 import { HOST_ADDRESS, OUTSIDE_ADDRESS } from "../test/support/oracle/machine.ts";
 import { DockerHost, IMAGE, IN_IMAGE, NGINX } from "./docker-host.ts";
-import { summary } from "./report.ts";
+import { median, shuffled } from "./statistics.ts";
 import { throughput } from "./tcp.ts";
+import { requestRate } from "./wrk.ts";
 
 export const metrics = {
   docker: { title: "Docker's bridge", unit: "Gbit/s, or per second", digits: 1 },
@@ -43,7 +43,7 @@ const CLOSE = ["-H", "Connection: close"];
 
 const host = new DockerHost("weft-bench-gateway");
 const outside = () => host.lab.namespacePath("a-out");
-const containers: Map<Kind, Container> = new Map();
+const containers = new Map<Kind, Container>();
 
 /** Returns Gbit/s. */
 async function gbps(client: string, server: string, address: string, port: number) {
@@ -56,9 +56,7 @@ async function gbps(client: string, server: string, address: string, port: numbe
  */
 async function requests(client: string, target: string, options: string[] = []) {
   const output = await run(inNamespace(client, [...IN_IMAGE, "wrk", "-t1", "-c1", "-d1s", ...options, `http://${target}/`]));
-  const perSecond = Number(/Requests\/sec:\s+([\d.]+)/.exec(output)?.[1]);
-  if (!(perSecond > 0) || /Socket errors|Non-2xx/.test(output)) throw new StepError(`requests to ${target} failed`, output);
-  return perSecond;
+  return requestRate(output, target);
 }
 
 /** Returns starts per second. */
@@ -70,7 +68,7 @@ async function starts({ options }: Container) {
     seconds.push((performance.now() - startedMs) / 1000);
     await host.docker("rm", "--force", id);
   }
-  return 1 / summary(seconds).median;
+  return 1 / median(seconds);
 }
 
 const LOADS: Record<string, (container: Container) => Promise<number>> = {
@@ -102,15 +100,14 @@ async function prepare() {
 
 let measured = 0;
 
-export async function measure(subject: string, { rounds }: { rounds: number }) {
+export async function measure(subject: string, { rounds }: { rounds: number }): Promise<Record<keyof typeof metrics, number>> {
   if (measured === 0) await host.start();
   let isOver = true;
   try {
     if (measured === 0) await prepare();
-    const load = LOADS[subject] as (container: Container) => Promise<number>;
+    const load = LOADS[subject]!;
     const rates = { docker: 0, bridge: 0, overlay: 0, netAdmin: 0 };
-    const turns = [...containers].map((entry) => ({ entry, rank: Math.random() })).sort((a, b) => a.rank - b.rank);
-    for (const { entry } of turns) rates[entry[0]] = await load(entry[1]);
+    for (const [kind, container] of shuffled(containers)) rates[kind] = await load(container);
     isOver = ++measured === rounds * subjects.length;
     const { docker, bridge, overlay, netAdmin } = rates;
     return { docker, bridge: bridge / docker, overlay: overlay / docker, netAdmin: netAdmin / docker };

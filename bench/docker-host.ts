@@ -61,28 +61,26 @@ async function imageArchive() {
 }
 
 export class DockerHost {
-  hidesCgroups;
-  command;
-  lab;
-  machine;
-  daemon;
-  dockerd;
+  readonly hidesCgroups: boolean;
+  readonly command = `${INSTALLED}/bin/weft`;
+  readonly lab: OracleLab;
+  readonly machine: Machine;
+  /** The pids of the processes that wait for the two daemons. */
+  daemon = 0;
+  dockerd = 0;
 
   /** `hasCgroupV2`: Docker gets cgroup v2 even if this machine has v1. */
   constructor(name: string, { hasCgroupV2 = false } = {}) {
     this.hidesCgroups = hasCgroupV2 && !IS_UNIFIED;
-    this.command = `${INSTALLED}/bin/weft`;
     this.lab = new OracleLab(name);
     this.machine = new Machine(this.lab, "a");
-    this.daemon = 0;
-    this.dockerd = 0;
   }
 
   /** `lab.tearDown` removes the host. */
-  async start() {
+  async start(): Promise<void> {
     await dockerPackages();
     const [image, node] = [await imageArchive(), await nodeFor(debianArchitecture())];
-    await this.lab.claim();
+    this.lab.claim();
     try {
       this.lab.machines = [this.machine];
       await this.machine.start();
@@ -100,20 +98,17 @@ export class DockerHost {
   }
 
   /** Starts the host, returns what `work` returns, and removes the host. */
-  async during<T>(work: () => Promise<T>) {
+  async during<T>(work: () => Promise<T>): Promise<T> {
     await this.start();
-    try {
-      return await work();
-    } finally {
-      await this.lab.tearDown();
-    }
+    await using _lab = this.lab;
+    return await work();
   }
 
   /**
    * Returns the path of a file of the daemon's cgroup.
    * @param file such as "memory.stat"
    */
-  groupFile(file: string) {
+  groupFile(file: string): string {
     return join(CGROUPS, IS_UNIFIED ? "" : (file.split(".")[0] ?? ""), this.lab.name, "weft.service", file);
   }
 
@@ -140,7 +135,7 @@ export class DockerHost {
   }
 
   /** @param more options */
-  async startWeft(...more: string[]) {
+  async startWeft(...more: string[]): Promise<void> {
     const lists = new Set(["cpu.", "cpuacct.", "memory."].map((file) => join(dirname(this.groupFile(file)), "cgroup.procs")));
     const inside = [...lists].map((list) => (this.hidesCgroups ? list.replace(CGROUPS, HIDDEN) : list));
     const enter = `for list in ${inside.join(" ")}; do echo $$ >$list; done; exec "$@"`;
@@ -149,33 +144,33 @@ export class DockerHost {
     await this.weft("status", "--wait", "60s");
   }
 
-  async startDocker() {
+  async startDocker(): Promise<void> {
     const side = new DockerSide(this.machine, engine("debian"));
     await side.start(["--cgroup-parent", `/${this.lab.name}/docker`], 300_000);
     this.dockerd = side.daemon;
   }
 
-  async stopDocker() {
+  async stopDocker(): Promise<void> {
     await this.must(["sh", "-c", "kill $(cat /run/docker.pid)"]);
     await this.lab.ended(this.dockerd);
   }
 
-  async stopWeft() {
+  async stopWeft(): Promise<void> {
     await this.must(["kill", (await this.weft("status")).match(/process (\d+)/)?.[1] ?? ""]);
     await this.lab.ended(this.daemon);
   }
 
-  async must(argv: string[]) {
+  async must(argv: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.machine.do(argv);
     if (code !== 0) throw new StepError(`\`${argv.join(" ")}\` failed`, stdout + stderr);
     return stdout.trim();
   }
 
-  weft(...argv: string[]) {
+  weft(...argv: string[]): Promise<string> {
     return this.must([this.command, ...argv]);
   }
 
-  docker(...argv: string[]) {
+  docker(...argv: string[]): Promise<string> {
     return this.must([engine("debian").docker, ...argv]);
   }
 }

@@ -41,7 +41,7 @@ async function times(host: DockerHost, driver: string) {
   return { up, boot };
 }
 
-export function measure() {
+export function measure(): Promise<Record<keyof typeof metrics, number>> {
   const host = new DockerHost("weft-bench-starts");
   return host.during(async () => {
     const first = Math.random() < 0.5 ? await times(host, "bridge") : null;

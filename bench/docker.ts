@@ -1,15 +1,14 @@
 // What does a network of Weft cost containers of Docker? How much longer `docker run` and a lookup take than on Docker's own bridge, and
 // how fast TCP is between containers on two hosts, beside sandboxes on the same overlay. Docker is Debian's (test/support/oracle).
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { join } from "node:path";
-import { ROOT, run, StepError } from "../scripts/steps.mjs";
+import { ROOT, StepError } from "../scripts/steps.mjs";
 import { DockerSide } from "../test/support/oracle/docker.ts";
 import { engine } from "../test/support/oracle/engines.ts";
 import { Machine, OUTSIDE_ADDRESS } from "../test/support/oracle/machine.ts";
 import { dockerPackages } from "../test/support/oracle/packages.ts";
 import { OracleLab } from "../test/support/oracle/world.ts";
-import { summary } from "./report.ts";
+import { serve } from "./child.ts";
+import { median } from "./statistics.ts";
 import { throughput } from "./tcp.ts";
 
 const START = "start of a container";
@@ -56,12 +55,11 @@ async function docker({ docker: side }: Host, ...action: string[]) {
 
 async function prepare() {
   await dockerPackages();
-  await lab.claim();
+  lab.claim();
   lab.machines = [new Machine(lab, "a"), new Machine(lab, "b")];
   for (const machine of lab.machines) await machine.start();
   hosts = lab.machines.map((machine) => ({ machine, docker: new DockerSide(machine, engine("debian")) }));
-  const [a, b] = ["a", "b"].map((short) => `${lab.name}-${short}`);
-  await run(["ip", "-n", String(a), "link", "add", "peer", "type", "veth", "peer", "name", "peer", "netns", String(b)]);
+  await lab.ip("a", [`link add peer type veth peer name peer netns ${lab.namespaceName("b")}`]);
   for (const [at, host] of hosts.entries()) {
     const [own, other] = [`10.80.0.${at + 1}`, `10.80.0.${2 - at}`];
     await host.machine.do(["sh", "-c", `ip address add ${own}/24 dev peer && ip link set peer up`]);
@@ -70,19 +68,8 @@ async function prepare() {
     host.machine.serve([join(ROOT, "bin/weft"), "daemon", ...places, ...settings], `weft-${host.machine.short}`);
     await weft(host, "status", "--wait", "20s");
     const vni = ["-o", "com.docker.network.driver.overlay.vxlanid_list=4242"];
-    await weft(
-      host,
-      "network",
-      "create",
-      "-d",
-      "overlay",
-      "--subnet",
-      "10.81.0.0/24",
-      "--ip-range",
-      `10.81.0.${64 * (at + 1)}/26`,
-      ...vni,
-      "shop",
-    );
+    const addresses = ["--subnet", "10.81.0.0/24", "--ip-range", `10.81.0.${64 * (at + 1)}/26`];
+    await weft(host, "network", "create", "-d", "overlay", ...addresses, ...vni, "shop");
     await weft(host, "peer", "add", other);
     await host.docker.start();
     await docker(host, "network", "create", "-d", "weft", ...JOIN, "shop");
@@ -94,7 +81,7 @@ async function prepare() {
 
 /** How many milliseconds `docker run -d` takes. */
 async function start(network: string) {
-  const host = hosts[0] as Host;
+  const host = hosts[0]!;
   const started = performance.now();
   await docker(host, "start", "sample", "--network", network);
   const ms = performance.now() - started;
@@ -103,37 +90,35 @@ async function start(network: string) {
 }
 
 async function starts() {
-  const pairs = [] as { bridge: number; weft: number }[];
+  const pairs: { bridge: number; weft: number }[] = [];
   for (let n = 0; n < SAMPLES; n++) pairs.push({ bridge: await start("own"), weft: await start("shop") });
-  const median = (figure: (pair: { bridge: number; weft: number }) => number) => summary(pairs.map(figure)).median;
   return {
-    bridgeMs: median(({ bridge }) => bridge),
-    weftMs: median((pair) => pair.weft),
-    extraMs: median((pair) => pair.weft - pair.bridge),
+    bridgeMs: median(pairs.map((pair) => pair.bridge)),
+    weftMs: median(pairs.map((pair) => pair.weft)),
+    extraMs: median(pairs.map((pair) => pair.weft - pair.bridge)),
   };
 }
 
 /** The median time of a lookup in a new container. */
 async function lookup(network: string) {
-  const host = hosts[0] as Host;
+  const host = hosts[0]!;
   await docker(host, "start", "sample", "--network", network, "--dns", OUTSIDE_ADDRESS);
   const pid = await docker(host, "container-inspect", "--format", "{{.State.Pid}}", "sample");
-  const client = [process.execPath, join(ROOT, "bench/lookup-client.ts"), "127.0.0.11", String(LOOKUPS)];
+  const client = [process.execPath, join(ROOT, "bench/name-client.ts"), "127.0.0.11", "host", String(LOOKUPS)];
   const { code, stdout, stderr } = await host.machine.do(["nsenter", "--target", pid, "--net", ...client]);
   await docker(host, "remove", "sample");
   if (code !== 0) throw new StepError("a lookup failed", stderr);
-  return Number(stdout);
+  return JSON.parse(stdout).p50Ms as number;
 }
 
 async function lookups() {
-  const namespace = `${lab.name}-a-out`;
-  const server = spawn("ip", ["netns", "exec", namespace, process.execPath, join(ROOT, "bench/name-server.ts"), OUTSIDE_ADDRESS]);
+  const argv = [process.execPath, join(ROOT, "bench/name-server.ts"), OUTSIDE_ADDRESS];
+  const server = await serve(lab.namespacePath("a-out"), argv, /^ready\n/);
   try {
-    await once(server.stdout, "data");
     const bridgeLookupMs = await lookup("own");
     return { bridgeLookupMs, extraLookupMs: (await lookup("shop")) - bridgeLookupMs };
   } finally {
-    server.kill();
+    await server.end("SIGTERM");
   }
 }
 
@@ -143,14 +128,14 @@ async function tcp(name: string, seconds: number) {
     hosts.map(async (host) => `/proc/${host.machine.init}/root${await field(host, "{{.NetworkSettings.SandboxKey}}")}`),
   );
   const [client = "", server = ""] = places;
-  const address = await field(hosts[1] as Host, '{{(index .NetworkSettings.Networks "shop").IPAddress}}');
+  const address = await field(hosts[1]!, '{{(index .NetworkSettings.Networks "shop").IPAddress}}');
   const subject = { key: name, title: name, client, server, address, daemons: [] };
   return { gbps1: (await throughput(subject, 1, seconds)).gbps };
 }
 
 let measured = 0;
 
-export async function measure(subject: string, { seconds, rounds }: { seconds: number; rounds: number }) {
+export async function measure(subject: string, { seconds, rounds }: { seconds: number; rounds: number }): Promise<Record<string, number>> {
   let isOver = true;
   try {
     if (hosts.length === 0) await prepare();

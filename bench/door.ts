@@ -9,15 +9,16 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
 import { debianArchitecture } from "../scripts/package.ts";
 import { caddyFor } from "../scripts/release/caddy.ts";
-import { run, StepError } from "../scripts/steps.mjs";
-import { importSupport } from "../test/runner/import-support.ts";
+import { StepError } from "../scripts/steps.mjs";
+import { imageFolder } from "../test/support/apps/images.ts";
 import { HOST_ADDRESS } from "../test/support/oracle/machine.ts";
+import { unpackPartner } from "../test/support/packages/partners.ts";
 import { DockerHost, IMAGE, IN_IMAGE, INSTALLED } from "./docker-host.ts";
-import { usage } from "./footprint.ts";
-import { summary } from "./report.ts";
+import { percentOfCore, usage } from "./footprint.ts";
+import { median, shuffled } from "./statistics.ts";
+import { requestRate } from "./wrk.ts";
 
 export const rounds = 1;
 export const metrics = {
@@ -98,9 +99,8 @@ async function untilOpen(name: string, port: number) {
 }
 
 async function install() {
-  const [images, partners] = await importSupport("apps/images.ts", "packages/partners.ts");
-  const plain = await (partners as typeof import("../test/support/packages/partners.ts")).unpackPartner("door", "newest");
-  const traefik = await (images as typeof import("../test/support/apps/images.ts")).imageFolder("traefik");
+  const plain = await unpackPartner("door", "newest");
+  const traefik = await imageFolder("traefik");
   const script = `mkdir ${FOLDER} && cd ${FOLDER} && cp "$2/bin/caddy" "$1/image/usr/bin/traefik" . && cp "$0/caddy" ../bin
     head -c 1000000 /dev/urandom >big
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /O=bench -addext 'subjectAltName=DNS:*.example.com' -out cert -keyout key`;
@@ -162,29 +162,26 @@ async function addDomains() {
 /** Returns requests per second. */
 async function requests([site, path, connections]: (typeof LOADS)[string], port: number) {
   const url = `https://${site}.example.com:${port}${path}`;
-  const output = await run(inNamespace(host.lab.namespacePath("a-out"), [...IN_IMAGE, "wrk", "-t1", `-c${connections}`, "-d1s", url]));
-  const perSecond = Number(/Requests\/sec:\s+([\d.]+)/.exec(output)?.[1]);
-  if (!(perSecond > 0) || /Socket errors|Non-2xx/.test(output)) throw new StepError(`requests to ${url} failed`, output);
-  return perSecond;
+  const output = await host.lab.run("a-out", [...IN_IMAGE, "wrk", "-t1", `-c${connections}`, "-d1s", url]);
+  return requestRate(output, url);
 }
 
 async function compare(load: (typeof LOADS)[string]) {
   const turns: Record<string, number>[] = [];
   while (turns.length < TURNS) {
     const rates: Record<string, number> = {};
-    const order = Object.entries(PORTS).map((entry) => ({ entry, rank: Math.random() }));
-    for (const { entry } of order.sort((a, b) => a.rank - b.rank)) rates[entry[0]] = await requests(load, entry[1]);
+    for (const [proxy, port] of shuffled(Object.entries(PORTS))) rates[proxy] = await requests(load, port);
     turns.push(rates);
   }
-  const median = (other: string) => summary(turns.map((one) => Number(one.door) / (one[other] ?? 1))).median;
-  return { rate: median(""), caddy: median("caddy"), traefik: median("traefik") };
+  const ratioTo = (other: string) => median(turns.map((one) => one.door! / one[other]!));
+  return { rate: median(turns.map((one) => one.door!)), caddy: ratioTo("caddy"), traefik: ratioTo("traefik") };
 }
 
 async function idle() {
   await wait(SETTLE_MS);
   const first = usage(host);
   const last = await wait(IDLE_MS).then(() => usage(host));
-  return { percentOfCore: ((last.cpuMs - first.cpuMs) / (last.atMs - first.atMs)) * 100 };
+  return { percentOfCore: percentOfCore(first, last) };
 }
 
 export async function measure(subject: string): Promise<Record<string, number>> {

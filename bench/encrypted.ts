@@ -19,7 +19,7 @@ export const metrics = {
   p50Us: { title: "encrypted: request and response, p50", unit: "us", digits: 1 },
 };
 
-export async function measure(subject: Subject, options: { seconds: number }) {
+export async function measure(subject: Subject, options: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   const { gbps, machineSecondsPerGb } = await throughput(subject, 1, options.seconds);
   const { receivedPps } = await offer(subject, 0, options.seconds / 2);
   const { p50Us } = await rtt(subject, { seconds: options.seconds / 2 });

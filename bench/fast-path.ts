@@ -2,16 +2,17 @@
 // short and many rounds are affordable. The hosts are a cluster with default settings.
 //
 // A plain NIC is a veth that segments neither TCP, UDP nor tunnels, and whose receiver merges segments (GRO), as in most clouds.
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
 import { serveHttp } from "./balancers.ts";
 import * as mesh from "./mesh.ts";
 import * as routes from "./routes.ts";
 import { measure as roundTrips } from "./rtt.ts";
 import { newConnections } from "./service.ts";
+import { median } from "./statistics.ts";
 import { throughput } from "./tcp.ts";
-import type { Subject } from "./topology.ts";
-import { kernelBridge, kernelOverlay, lab, namespace, startDaemon, twoHosts, weft } from "./topology.ts";
+import { soon } from "./time.ts";
+import { kernelBridge, kernelOverlay, lab, namespace, type Subject, startCluster, twoHosts, weft } from "./topology.ts";
 
 export const rounds = 15;
 export const isShuffled = true;
@@ -27,7 +28,7 @@ export const metrics = {
 export type Metric = keyof typeof metrics;
 
 /** The figures of each path, each with its target: the lowest ratio to the kernel, or the highest for times. */
-export const PATHS = {
+export const PATHS: Record<string, Partial<Record<Metric, number | null>>> = {
   overlay: { gbps1: 0.9, pingUs: 1.5, requests: 0.8 },
   "plain NIC": { gbps1: 0.9, gbps4: 0.8 },
   "routed in VXLAN": { gbps1: 0.75, p50Us: 1.6 },
@@ -35,10 +36,10 @@ export const PATHS = {
   "mesh, member's host": { gbps1: 0.7 },
   "encrypted, one host": { gbps1: 0.85 },
   encrypted: { gbps1: null },
-} as Record<string, Partial<Record<Metric, number | null>>>;
+};
 
 /** Encrypted TCP between hosts is compared with plain VXLAN. */
-export const kernelOf = (path: string) => `kernel: ${path === "encrypted" ? "overlay" : path}`;
+export const kernelOf = (path: string): string => `kernel: ${path === "encrypted" ? "overlay" : path}`;
 export const subjects = [...new Set(Object.keys(PATHS).flatMap((path) => [path, kernelOf(path)]))];
 
 const SEGMENTATION = ["tso", "tx-udp-segmentation", "tx-udp_tnl-segmentation", "tx-udp_tnl-csum-segmentation", "tx-gso-list"];
@@ -49,16 +50,14 @@ const SEGMENTATION = ["tso", "tx-udp-segmentation", "tx-udp_tnl-segmentation", "
  */
 async function usePlainNics(prefix: string) {
   const features = [...SEGMENTATION.flatMap((feature) => [feature, "off"]), "gro", "on"];
-  for (const side of ["a", "b"]) await run(inNamespace(lab.namespacePath(prefix + side), ["ethtool", "-K", "underlay", ...features]));
+  for (const side of ["a", "b"]) await lab.run(prefix + side, ["ethtool", "-K", "underlay", ...features]);
 }
 
 /** Creates a cluster of two hosts. Returns a function that creates an overlay, with a client on the first host. */
 async function cluster(prefix: string, net: string) {
-  const [a, b] = [`${prefix}a`, `${prefix}b`];
+  const a = `${prefix}a`;
   await twoHosts(prefix, net);
-  const daemons = [await startDaemon(a, `${net}.1`), await startDaemon(b, `${net}.2`)];
-  await weft(a, ["cluster", "init"]);
-  await weft(b, ["cluster", "join", "--token", (await weft(a, ["cluster", "token", "worker", "-q"])).trim(), `${net}.1`]);
+  const daemons = await startCluster(prefix, net);
   return async (name: string, serverHost: string, options: string[]): Promise<Subject> => {
     await weft(a, ["network", "create", "-d", "overlay", ...options, name]);
     const [client, server] = [`${name}-client`, `${name}-server`];
@@ -67,10 +66,10 @@ async function cluster(prefix: string, net: string) {
       [prefix + serverHost, server],
     ] as const) {
       await namespace(box);
-      await mesh.soon(() => weft(host, ["sandbox", "create", "--netns", lab.namespacePath(box), "--network", name, box]));
+      await soon(() => weft(host, ["sandbox", "create", "--netns", lab.namespacePath(box), "--network", name, box]));
     }
     const address = JSON.parse(await weft(prefix + serverHost, ["sandbox", "inspect", server]))[0].NetworkSettings.Networks[name].IPAddress;
-    await mesh.soon(() => run(inNamespace(lab.namespacePath(client), ["ping", "-c1", "-W1", address])));
+    await soon(() => lab.run(client, ["ping", "-c1", "-W1", address]));
     return { key: name, title: name, client: lab.namespacePath(client), server: lab.namespacePath(server), address, daemons };
   };
 }
@@ -100,10 +99,9 @@ async function prepare(): Promise<Record<string, Subject | undefined>> {
 
 async function ping({ client, address, title }: Subject, seconds: number) {
   const text = await run(inNamespace(client, ["ping", "-n", "-i", "0.01", "-c", String(Math.ceil(seconds * 100)), address]));
-  const times = [...text.matchAll(/time=([\d.]+)/g)].map((match) => Number(match[1]) * 1000).sort((a, b) => a - b);
-  const median = times[times.length >> 1];
-  if (median === undefined) throw new StepError(`${title}: ${address} does not answer to ping`, text);
-  return median;
+  const times = [...text.matchAll(/time=([\d.]+)/g)].map((match) => Number(match[1]) * 1000);
+  if (times.length === 0) throw new StepError(`${title}: ${address} does not answer to ping`, text);
+  return median(times);
 }
 
 const MEASURE: Record<Metric, (path: Subject, seconds: number) => Promise<number>> = {
@@ -116,9 +114,9 @@ const MEASURE: Record<Metric, (path: Subject, seconds: number) => Promise<number
 
 let prepared: ReturnType<typeof prepare> | undefined;
 
-export async function measure(subject: string, { seconds }: { seconds: number }) {
+export async function measure(subject: string, { seconds }: { seconds: number }): Promise<Record<string, number>> {
   prepared ??= prepare();
-  const path = (await prepared)[subject] as Subject;
+  const path = (await prepared)[subject]!;
   const sample: Record<string, number> = {};
   for (const metric of Object.keys(PATHS[subject.replace("kernel: ", "")] ?? {}) as Metric[])
     sample[metric] = await MEASURE[metric](path, seconds);

@@ -6,8 +6,13 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
-import { ROOT, run, StepError } from "../scripts/steps.mjs";
+import { inNamespace } from "../scripts/lab/netns.ts";
+import { run, StepError } from "../scripts/steps.mjs";
+import { ENGINE_RELEASE_PATH } from "../src/base/paths.ts";
+import { compileEngine, createMemory, instantiateEngine } from "../src/datapath/module.ts";
+import * as abi from "../wasm/shared/abi.ts";
+import * as layout from "../wasm/shared/layout.ts";
+import * as limits from "../wasm/shared/limits.ts";
 import { ask, SENDER } from "./child.ts";
 import { lab, namespace, startDaemon, weft } from "./topology.ts";
 
@@ -31,8 +36,6 @@ const LEARN_RATE = 100_000;
 const LEARNED_MIN = 0.99;
 const PASSES_MAX = 5;
 
-const dist = (path: string) => import(join(ROOT, "build/dist", path));
-
 /** A fast random generator with a fixed seed (xorshift32), which gives both tables the same sequence. */
 function random() {
   let state = 0x9e3779b9;
@@ -51,14 +54,7 @@ let compiled: WebAssembly.Module | undefined;
 
 /** Returns the rate of just the engine, in million frames per second. */
 async function engineAlone(entries: number) {
-  const [{ compileEngine, instantiateEngine, createMemory }, abi, layout, limits, paths] = await Promise.all([
-    dist("src/datapath/module.js"),
-    dist("wasm/shared/abi.js"),
-    dist("wasm/shared/layout.js"),
-    dist("wasm/shared/limits.js"),
-    dist("src/base/paths.js"),
-  ]);
-  compiled ??= compileEngine(paths.ENGINE_RELEASE_PATH);
+  compiled ??= compileEngine(ENGINE_RELEASE_PATH);
   const memory = createMemory();
   const engine = instantiateEngine(compiled, memory);
   engine.reset(limits.FDB_SLOTS_MAX);
@@ -78,7 +74,7 @@ async function engineAlone(entries: number) {
     data.setUint32(frame + 8, source);
     data.setUint16(frame + 12, 0x88b5); // local experimental EtherType, so the engine doesn't look beyond the Ethernet header
   };
-  /** @param port answers the milliseconds that the engine took */
+  /** Returns the milliseconds that the engine took. */
   const runBatch = (first: number, port: number) => {
     for (let i = 0; i < limits.RX_BATCH_MAX; i += 1) {
       const descriptor = layout.RX_RING + i * abi.RX_DESCRIPTOR_LENGTH;
@@ -127,24 +123,24 @@ async function throughDaemon(entries: number) {
   const daemon = await startDaemon(HOST, null, ["--set", "datapath.fdbSlots=2097152"]);
   try {
     await weft(HOST, ["network", "create", "-d", "bridge", "-o", "weft.fdb.limit=2000000", "bench-fdb"]);
-    const paths = [];
+    const sides = [];
     for (const side of [0, 1]) {
       await namespace(`${HOST}${side}`);
-      paths.push(lab.namespacePath(`${HOST}${side}`));
+      sides.push(lab.namespacePath(`${HOST}${side}`));
       const sandbox = ["--netns", lab.namespacePath(`${HOST}${side}`), "--network", "bench-fdb", `${HOST}${side}`];
       await weft(HOST, ["sandbox", "create", ...sandbox]);
     }
-    const [from = "", to = ""] = paths;
+    const [from = "", to = ""] = sides;
     const macs = String(entries / 2);
     for (let pass = 0, learned = 0; learned < LEARNED_MIN * entries; pass += 1) {
       if (pass === PASSES_MAX) throw new StepError(`the daemon learned ${learned} of ${entries} addresses in ${pass} passes`);
-      for (const [side, path] of paths.entries()) await ask(path, [SENDER, "learn", "eth0", macs, String(side), String(LEARN_RATE)]);
+      for (const [side, path] of sides.entries()) await ask(path, [SENDER, "learn", "eth0", macs, String(side), String(LEARN_RATE)]);
       await wait(200);
       const stats = JSON.parse(await weft(HOST, ["--format", "json", "stats"]));
       learned = Number(stats.Counters["fdb-learned"]);
     }
     const before = await received(to);
-    const blast = await ask(from, [SENDER, "frames", "eth0", macs, "0", String(SECONDS)]);
+    const blast = await ask<{ seconds: number }>(from, [SENDER, "frames", "eth0", macs, "0", String(SECONDS)]);
     await wait(100);
     return ((await received(to)) - before) / blast.seconds / 1e3;
   } finally {
@@ -154,7 +150,7 @@ async function throughDaemon(entries: number) {
   }
 }
 
-export async function measure(subject: string) {
+export async function measure(subject: string): Promise<Record<keyof typeof metrics, number>> {
   const entries = ENTRIES[subject as keyof typeof ENTRIES];
   return { kfps: await throughDaemon(entries), engineMfps: await engineAlone(entries) };
 }

@@ -2,8 +2,7 @@
 // start.
 //
 // Each daemon has its own host namespace and a new state directory.
-import { join } from "node:path";
-import { ROOT } from "../scripts/steps.mjs";
+import { ApiClient } from "../src/api/client.ts";
 import { lab, namespace, socketOf, startDaemon, weft } from "./topology.ts";
 
 export const NETWORKS = 5;
@@ -13,7 +12,7 @@ export const POOL = 16;
 
 const host = (key: string) => `fleet-${key}`;
 
-export async function makeHost(key: string) {
+export async function makeHost(key: string): Promise<void> {
   await namespace(host(key));
 }
 
@@ -21,21 +20,25 @@ export async function makeHost(key: string) {
  * Starts or restarts a host's daemon.
  * @param more flags
  */
-export const startIn = (key: string, more?: string[]) => startDaemon(host(key), null, more);
+export const startIn = (key: string, more?: string[]): Promise<number> => startDaemon(host(key), null, more);
 
 /** Resolves when a host's daemon is ready. */
-export const serves = (key: string) => weft(host(key), ["status", "--wait", "15s"]);
+export const serves = (key: string): Promise<string> => weft(host(key), ["status", "--wait", "15s"]);
 
-export const clientOf = async (key: string) => {
-  const { ApiClient } = await import(join(ROOT, "build/dist/src/api/client.js"));
-  return new ApiClient(socketOf(host(key)));
-};
+export const clientOf = (key: string): ApiClient => new ApiClient(socketOf(host(key)));
+
+export interface Fleet {
+  /** Its pid. */
+  daemon: number;
+  client: ApiClient;
+  end(): Promise<void>;
+}
 
 /** Creates a host with a daemon and its networks, without sandboxes. */
-export async function makeFleet(key: string) {
+export async function makeFleet(key: string): Promise<Fleet> {
   await makeHost(key);
   const daemon = await startIn(key);
-  const client = await clientOf(key);
+  const client = clientOf(key);
   for (let n = 0; n < NETWORKS; n += 1) {
     await client.call("network", "Create", { name: `bench-${n}`, driver: "bridge", ipam: [{ subnet: `10.${220 + n}.0.0/16` }] });
   }
@@ -50,10 +53,8 @@ export async function makeFleet(key: string) {
   };
 }
 
-export type Client = Awaited<ReturnType<typeof makeFleet>>["client"];
-
 /** Calls `work` for each item, `lanes` at a time. */
-export async function each<T>(items: T[], lanes: number, work: (item: T) => Promise<unknown>) {
+export async function each<T>(items: T[], lanes: number, work: (item: T) => Promise<unknown>): Promise<void> {
   const rest = items.values();
   const lane = async () => {
     for (const item of rest) await work(item);
@@ -61,10 +62,15 @@ export async function each<T>(items: T[], lanes: number, work: (item: T) => Prom
   await Promise.all(Array.from({ length: lanes }, lane));
 }
 
-export const namesOf = (count: number, prefix: string = "bench") => Array.from({ length: count }, (_, n) => `${prefix}-${n}`);
+export const namesOf = (count: number, prefix = "bench"): string[] => Array.from({ length: count }, (_, n) => `${prefix}-${n}`);
 
-/** Creates a sandbox with one network. */
-export const createSandbox = (client: Client, name: string) =>
-  client.call("sandbox", "Create", { name, attachments: [{ network: `bench-${Number(name.split("-").at(-1)) % NETWORKS}` }] });
+/** Creates a sandbox with one network, and returns the path of its namespace. */
+export async function createSandbox(client: ApiClient, name: string): Promise<string> {
+  const network = `bench-${Number(name.split("-").at(-1)) % NETWORKS}`;
+  const { sandbox } = await client.call("sandbox", "Create", { name, attachments: [{ network }] });
+  return sandbox!.namespacePath;
+}
 
-export const removeSandbox = (client: Client, sandbox: string) => client.call("sandbox", "Remove", { sandbox, force: false });
+export async function removeSandbox(client: ApiClient, sandbox: string): Promise<void> {
+  await client.call("sandbox", "Remove", { sandbox, force: false });
+}

@@ -2,13 +2,12 @@
 // while a member of a network of 200 sends as many broadcasts as it can, and while a member of a network of 1,000 asks for every address of
 // its /16.
 import { spawn } from "node:child_process";
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run } from "../scripts/steps.mjs";
 import { clientOf, each, makeHost, namesOf, POOL, startIn } from "./fleet.ts";
 import * as rtt from "./rtt.ts";
 import { throughput } from "./tcp.ts";
-import type { Subject } from "./topology.ts";
-import { lab, namespace } from "./topology.ts";
+import { lab, namespace, type Subject } from "./topology.ts";
 
 export const QUIET = "quiet";
 export const BROADCASTS = "one of 200 broadcasts";
@@ -44,7 +43,7 @@ const path = (name: string) => lab.namespacePath(`flood-${name}`);
 async function prepare() {
   await makeHost("flood");
   const daemon = await startIn("flood");
-  const client = await clientOf("flood");
+  const client = clientOf("flood");
   const join = async (name: string, network: string) => {
     await namespace(`flood-${name}`);
     await client.call("sandbox", "Create", { name, namespacePath: path(name), attachments: [{ network }] });
@@ -64,7 +63,7 @@ async function prepare() {
   return { ...subject, address: addresses[0].addr_info[0].local };
 }
 
-export async function measure(subject: string) {
+export async function measure(subject: string): Promise<Record<keyof typeof metrics, number>> {
   prepared ??= prepare();
   const route = await prepared;
   const flooded = FLOODED[subject];

@@ -9,7 +9,7 @@ import { caddyFor } from "../scripts/release/caddy.ts";
 import { StepError } from "../scripts/steps.mjs";
 import { HOST_ADDRESS } from "../test/support/oracle/machine.ts";
 import { DockerHost, IMAGE, INSTALLED, NGINX } from "./docker-host.ts";
-import { summary } from "./report.ts";
+import { median } from "./statistics.ts";
 
 export const subjects = ["ten containers and a domain"];
 export const rounds = 1;
@@ -29,8 +29,18 @@ const SETTLE_MS = 30_000;
 const SAMPLES = 12;
 const SAMPLE_MS = 5000;
 
+export interface Usage {
+  memoryMb: number;
+  kernelMb: number;
+  cpuMs: number;
+  atMs: number;
+}
+
+/** Returns the CPU time between two readings. */
+export const percentOfCore = (first: Usage, last: Usage): number => ((last.cpuMs - first.cpuMs) / (last.atMs - first.atMs)) * 100;
+
 /** Returns the cgroup's figures, with either version of cgroups. */
-export function usage(host: DockerHost) {
+export function usage(host: DockerHost): Usage {
   const read = (file: string) => readFileSync(host.groupFile(file), "utf8");
   const field = (file: string, name: string) => Number(new RegExp(`^${name} (\\d+)$`, "m").exec(read(file))?.[1]);
   const isUnified = !Number.isNaN(field("memory.stat", "anon"));
@@ -56,7 +66,7 @@ async function startContainers(host: DockerHost) {
   if (code !== 0) throw new StepError(`${DOMAIN} doesn't answer`, `${stderr}${await host.weft("status")}`);
 }
 
-export function measure() {
+export function measure(): Promise<Record<keyof typeof metrics, number>> {
   const host = new DockerHost("weft-bench-footprint");
   return host.during(async () => {
     await startContainers(host);
@@ -66,9 +76,9 @@ export function measure() {
     for (let sample = 0; sample < SAMPLES; sample++) samples.push(await wait(SAMPLE_MS).then(() => usage(host)));
     const last = samples.at(-1) ?? first;
     return {
-      memoryMb: summary(samples.map(({ memoryMb }) => memoryMb)).median,
+      memoryMb: median(samples.map(({ memoryMb }) => memoryMb)),
       kernelMb: last.kernelMb,
-      percentOfCore: ((last.cpuMs - first.cpuMs) / (last.atMs - first.atMs)) * 100,
+      percentOfCore: percentOfCore(first, last),
     };
   });
 }

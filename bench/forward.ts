@@ -1,11 +1,11 @@
-// `weft forward` and `ssh -L` to the same sandbox, over a link with a round trip of 40 ms: a download, and the time from a new connection to
-// the answer. The link is a program that delays frames. They are large, so that it isn't the limit.
+// `weft forward` and `ssh -L` to the same sandbox, over a link with a round trip of 40 ms: a download, and the time from a new connection
+// to the answer. The link is a program that delays frames. They are large, so that it isn't the limit.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { inNamespace } from "../scripts/lab.ts";
 import { ROOT, run } from "../scripts/steps.mjs";
 import { sshServer } from "../test/support/programs/ssh-server.ts";
-import { soon } from "./mesh.ts";
+import { median } from "./statistics.ts";
+import { soon } from "./time.ts";
 import { ip, lab, namespace, socketOf, startDaemon, weft } from "./topology.ts";
 
 export const FORWARD = "weft forward";
@@ -20,7 +20,7 @@ export const metrics = {
 const ROUND_TRIP_MS = 40;
 const DOWNLOAD_BYTES = 200e6;
 const CONNECTIONS = 15;
-const PORTS = { [FORWARD]: 8001, [SSH]: 8002 } as Record<string, number>;
+const PORTS: Record<string, number> = { [FORWARD]: 8001, [SSH]: 8002 };
 const [HOST, SANDBOX] = ["10.231.0.1", "10.231.1.9"];
 
 /** sshd gets its own /etc/passwd, /usr and /run. Its sessions return to the mounts of this process, which the daemon has too. */
@@ -32,30 +32,18 @@ mount --bind "$1" "$1/run/\${1#/run/}"
 mount --no-mtab --rbind "$1/run" /run
 exec /usr/sbin/sshd -D -e -f "$1/sshd_config"`;
 
-const onLaptop = (argv: string[]) => run(inNamespace(lab.namespacePath("fl"), argv));
+const onLaptop = (argv: string[]) => lab.run("fl", argv);
 /** Returns the seconds and the bytes a second. */
-const get = async (port: number, path: string) =>
-  (
-    await onLaptop([
-      "curl",
-      "-sSf",
-      "--noproxy",
-      "*",
-      "-o",
-      "/dev/null",
-      "-w",
-      "%{time_total} %{speed_download}",
-      `http://127.0.0.1:${port}${path}`,
-    ])
-  )
-    .split(" ")
-    .map(Number);
+async function get(port: number, path: string): Promise<number[]> {
+  const curl = ["curl", "-sSf", "--noproxy", "*", "-o", "/dev/null", "-w", "%{time_total} %{speed_download}"];
+  return (await onLaptop([...curl, `http://127.0.0.1:${port}${path}`])).split(" ").map(Number);
+}
 
 async function connect(folder: string) {
   await Promise.all(["fh", "fl"].map(namespace));
   const line = ["python3", join(ROOT, "test/support/topologies/delay-line.py"), "near", "far", String(ROUND_TRIP_MS / 2)];
   lab.start(lab.namespacePath("fh"), line, { log: join(folder, "line.log") });
-  await soon(() => ip("fh", [`link set far netns ${lab.name}-fl`]));
+  await soon(() => ip("fh", [`link set far netns ${lab.namespaceName("fl")}`]));
   await ip("fh", ["link set near mtu 32000 txqueuelen 10000 up", `address add ${HOST}/24 dev near`]);
   await ip("fl", ["link set far mtu 32000 txqueuelen 10000 up", "address add 10.231.0.2/24 dev far"]);
 }
@@ -98,10 +86,10 @@ let prepared: Promise<void> | undefined;
 export async function measure(subject: string): Promise<Record<string, number>> {
   prepared ??= prepare();
   await prepared;
-  const port = PORTS[subject] as number;
+  const port = PORTS[subject]!;
   const times = [];
   for (let count = 0; count < CONNECTIONS; count++) times.push(Number((await get(port, "/"))[0]));
   const [, bytesPerS = 0] = await get(port, `/bytes/${DOWNLOAD_BYTES}`);
-  const medianS = Number(times.sort((a, b) => a - b)[CONNECTIONS >> 1]);
+  const medianS = median(times);
   return { mbps: (bytesPerS * 8) / 1e6, roundTrips: (medianS * 1000) / ROUND_TRIP_MS };
 }

@@ -2,19 +2,16 @@
 import { mkdirSync } from "node:fs";
 import { StepError } from "../scripts/steps.mjs";
 import { BARE, guestArguments } from "../test/support/machines/guest-boot.ts";
-import type { Open } from "./child.ts";
-import { open } from "./child.ts";
+import { type Open, open } from "./child.ts";
 
 export class Guest {
-  qemu: Open;
-  commands;
+  readonly qemu: Open;
+  commands = 0;
   /** The command's output so far. */
-  lines: string[];
+  lines: string[] = [];
 
   constructor(qemu: Open) {
     this.qemu = qemu;
-    this.commands = 0;
-    this.lines = [];
     qemu.onLine((line) => this.lines.push(line));
   }
 
@@ -23,7 +20,7 @@ export class Guest {
    * @param network QEMU's arguments for its NIC
    * @param launcher a program that starts QEMU
    */
-  static async boot(namespacePath: string, folder: string, network: string[], launcher: string[] = []) {
+  static async boot(namespacePath: string, folder: string, network: string[], launcher: string[] = []): Promise<Guest> {
     mkdirSync(folder, { recursive: true });
     const qemu = open(namespacePath, [...launcher, ...guestArguments(folder), ...network]);
     if ((await qemu.line((line) => line.includes("@@ready"), BARE.bootMs)) === null) throw new StepError("a virtual machine doesn't start");
@@ -31,7 +28,7 @@ export class Guest {
   }
 
   /** Returns the command's output. */
-  async run(command: string, ms: number = 30_000) {
+  async run(command: string, ms = 30_000): Promise<string> {
     const mark = `@@${++this.commands}`;
     this.lines = [];
     this.qemu.write(`(${command}) 2>&1 </dev/null; echo "${mark} $?"\n`);

@@ -1,11 +1,12 @@
 // A cluster of any number of daemons on one link, with ten overlays and 80 endpoints on each host. It lasts for one measurement, because
 // fifty daemons leave no room for a second cluster.
-import { readFileSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { connect } from "../scripts/link.ts";
+import { connect } from "../scripts/lab/link.ts";
+import { namespaceMounts } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
-import { load } from "./absent-host.ts";
+import { ApiClient } from "../src/api/client.ts";
 import { each, namesOf } from "./fleet.ts";
 import { lab, namespace, socketOf, startDaemon } from "./topology.ts";
 
@@ -14,7 +15,7 @@ export interface Host {
   address: string;
   /** its pid */
   daemon: number;
-  client: import("../src/api/client.ts").ApiClient;
+  client: ApiClient;
 }
 
 export const NETWORKS = namesOf(10, "full");
@@ -30,7 +31,7 @@ const GREETING_MS = 60_000;
 const FILLED_MS = 120_000;
 
 /** Returns the name of one of the sandboxes that a host is filled with. */
-export const sandboxOf = ({ name }: Host, n: number) => `${name}-${n}`;
+export const sandboxOf = ({ name }: Host, n: number): string => `${name}-${n}`;
 
 export class Fleet {
   /** The members, starting with the manager. */
@@ -41,8 +42,7 @@ export class Fleet {
   #subnets = 0;
 
   /** Starts the daemons, joins `count` of them, and fills these. */
-  static async start(count: number, outsiders: number) {
-    const { ApiClient } = await load("api/client.js");
+  static async start(count: number, outsiders: number): Promise<Fleet> {
     const places = namesOf(count + outsiders, "host").map((name, n) => ({ name, address: `10.212.1.${n + 1}` }));
     await each(places, STARTING, ({ name }) => namespace(name));
     await connect(lab, LINK, places);
@@ -57,50 +57,52 @@ export class Fleet {
     return fleet;
   }
 
-  get manager() {
-    return this.hosts[0] as Host;
+  get manager(): Host {
+    return this.hosts[0]!;
   }
 
-  get workers() {
+  get workers(): Host[] {
     return this.hosts.slice(1);
   }
 
   /** Returns the workers in turn, and starts again after the last. */
-  worker(n: number) {
-    return this.workers[n % this.workers.length] as Host;
+  worker(n: number): Host {
+    return this.workers[n % this.workers.length]!;
   }
 
-  join({ client }: Host) {
-    return client.call("cluster", "Join", { token: this.#token, managers: [this.manager.address] });
+  async join({ client }: Host): Promise<void> {
+    await client.call("cluster", "Join", { token: this.#token, managers: [this.manager.address] });
   }
 
   /** Creates an internal overlay. */
-  createNetwork(name: string, options: Record<string, string> = {}, subnet: string = `10.${100 + this.#subnets++}.0.0/16`) {
+  async createNetwork(name: string, options: Record<string, string> = {}, subnet = `10.${100 + this.#subnets++}.0.0/16`): Promise<void> {
     const ipam = [{ subnet }];
-    return this.manager.client.call("network", "Create", { name, driver: "overlay", internal: true, ipam, options });
+    await this.manager.client.call("network", "Create", { name, driver: "overlay", internal: true, ipam, options });
   }
 
   /**
    * Creates a sandbox, and returns its namespace and its first address.
    * @param service that it becomes a member of
    */
-  async createSandbox({ client }: Host, name: string, networks: string[], service: string = "") {
+  async createSandbox(
+    { client }: Host,
+    name: string,
+    networks: string[],
+    service = "",
+  ): Promise<{ namespacePath: string; address: string }> {
     const { sandbox } = await client.call("sandbox", "Create", { name, attachments: networks.map((network) => ({ network })), service });
     const address = (sandbox?.endpoints[0]?.endpoint?.ipv4 ?? "").replace(/\/.*/, "");
     return { namespacePath: sandbox?.namespacePath ?? "", address };
   }
 
   /** Ends the daemons, and removes the hosts with their sandboxes and their state. */
-  async end() {
+  async end(): Promise<void> {
     const all = [...this.hosts, ...this.outsiders];
     for (const { client } of all) client.close();
     await Promise.all(all.map(({ daemon }) => lab.end(daemon)));
     const folders = all.map(({ name }) => join(lab.folder, name));
     // The namespaces that a daemon has mounted outlive it.
-    const mounts = readFileSync("/proc/self/mountinfo", "utf8")
-      .split("\n")
-      .map((line) => line.split(" ")[4] ?? "");
-    await run(["umount", ...mounts.filter((path) => folders.some((folder) => path.startsWith(`${folder}/`)))]);
+    await run(["umount", ...folders.flatMap((folder) => namespaceMounts(`${folder}/`))]);
     await lab.removeNamespaces([LINK, ...all.map(({ name }) => name)]);
     for (const folder of folders) rmSync(folder, { recursive: true });
   }

@@ -8,19 +8,20 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { StepError } from "../scripts/steps.mjs";
-import { load } from "./absent-host.ts";
+import { newsMs } from "../src/cluster/protocol.ts";
 import { processSeconds } from "./cpu.ts";
+import { median, sum } from "./statistics.ts";
 
 export type Hosts = { daemon: number }[];
 
-/** what each host has used so far */
+/** What each host has used so far. */
 export interface Reading {
   atMs: number;
   cpuSeconds: number[];
   bytes: number[];
 }
 
-/** of one change, for all hosts together */
+/** The cost of one change, for all hosts together. */
 export interface Cost {
   cpuSeconds: number;
   meanCpuSeconds: number;
@@ -43,11 +44,6 @@ function sentBytes(pid: number) {
   return Number(counters.trim().split(/\s+/)[8]);
 }
 
-const sum = (values: number[]) => values.reduce((all, one) => all + one, 0);
-
-/** @param values an odd number of them */
-export const median = (values: number[]) => [...values].sort((a, b) => a - b)[(values.length - 1) / 2] ?? Number.NaN;
-
 export const read = (hosts: Hosts): Reading => ({
   atMs: performance.now(),
   cpuSeconds: hosts.map(({ daemon }) => processSeconds(daemon)),
@@ -55,11 +51,11 @@ export const read = (hosts: Hosts): Reading => ({
 });
 
 /** Returns what each host has used between two readings. */
-export const used = (from: Reading, to: Reading, what: "cpuSeconds" | "bytes") =>
+export const used = (from: Reading, to: Reading, what: "cpuSeconds" | "bytes"): number[] =>
   to[what].map((value, host) => value - (from[what][host] ?? 0));
 
 /** Returns how many cores the daemons use in the next `ms`. */
-export async function coresWithin(hosts: Hosts, ms: number) {
+export async function coresWithin(hosts: Hosts, ms: number): Promise<number> {
   const from = read(hosts);
   await wait(ms);
   const to = read(hosts);
@@ -76,9 +72,9 @@ async function below(hosts: Hosts, limit: number, ms: number) {
 }
 
 export class Meter {
-  #hosts;
-  #calmCores;
-  #spreadMs;
+  readonly #hosts: Hosts;
+  readonly #calmCores: number;
+  readonly #spreadMs: number;
 
   /**
    * @param calmCores above which they are still busy with a change
@@ -91,8 +87,7 @@ export class Meter {
   }
 
   /** Waits until the hosts have finished their earlier work, and have collected its garbage. */
-  static async start(hosts: Hosts) {
-    const { newsMs } = await load("cluster/protocol.js");
+  static async start(hosts: Hosts): Promise<Meter> {
     let cores = 0;
     for (let times = 0; times < 3; times++) cores = await below(hosts, IDLE_CORES_MAX * hosts.length, START_MS);
     return new Meter(hosts, 1.5 * cores + 0.05, Math.max(newsMs(hosts.length), DONE_MS));
@@ -102,7 +97,7 @@ export class Meter {
    * Resolves when the hosts have done all that follows from the last change.
    * @param isNews as for `cost`
    */
-  async settle(isNews: boolean = true) {
+  async settle(isNews = true): Promise<void> {
     await wait(isNews ? this.#spreadMs : DONE_MS);
     await below(this.#hosts, this.#calmCores, LOOK_MS);
   }
@@ -114,7 +109,7 @@ export class Meter {
     return [from, read(this.#hosts)];
   }
 
-  /** Makes a change `times` times, which must be odd. `undo` isn't measured. `isNews`: the manager doesn't send the change immediately. */
+  /** Makes a change `times` times. `undo` isn't measured. `isNews`: the manager doesn't send the change immediately. */
   async cost(
     times: number,
     change: (n: number) => Promise<unknown>,

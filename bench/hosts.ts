@@ -7,14 +7,13 @@ import { existsSync, writeFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
 import { each } from "./fleet.ts";
-import type { Host } from "./hosts-fleet.ts";
 import { Fleet, NETWORKS, sandboxOf } from "./hosts-fleet.ts";
-import type { Cost } from "./hosts-meter.ts";
-import { coresWithin, Meter, median, read, used } from "./hosts-meter.ts";
+import { type Cost, coresWithin, Meter, read, used } from "./hosts-meter.ts";
 import { sizeOf, subjectsOf } from "./sizes.ts";
+import { median } from "./statistics.ts";
 import { lab, socketOf, weft } from "./topology.ts";
 
 /** A manager and two workers. */
@@ -77,7 +76,7 @@ export async function measure(subject: string): Promise<Record<string, number>> 
   if (process.env.WEFT_BENCH_PAUSE === "1") await pause(fleet);
   const { hosts, manager } = fleet;
   const meter = await Meter.start(hosts);
-  const costs: Map<keyof typeof CHANGES, Cost> = new Map();
+  const costs = new Map<keyof typeof CHANGES, Cost>();
   const take = async (key: keyof typeof CHANGES, ...how: Parameters<Meter["cost"]>) => costs.set(key, await meter.cost(...how));
   const [network = ""] = NETWORKS;
   const createService = (n: number, on = network) => {
@@ -147,7 +146,7 @@ export async function measure(subject: string): Promise<Record<string, number>> 
 async function joins(fleet: Fleet, meter: Meter) {
   const own: { cpuSeconds: number[]; bytes: number[] } = { cpuSeconds: [], bytes: [] };
   const joinNext = async (n: number) => {
-    const host = fleet.outsiders[n] as Host;
+    const host = fleet.outsiders[n]!;
     const from = read([host]);
     await fleet.join(host);
     const to = read([host]);

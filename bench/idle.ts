@@ -12,7 +12,7 @@ export const metrics = {
 const SETTLE_MS = 2000;
 const MEASURE_MS = 5000;
 
-export async function measure(subject: Subject) {
+export async function measure(subject: Subject): Promise<Record<keyof typeof metrics, number>> {
   await wait(SETTLE_MS);
   const before = subject.daemons.map(processSeconds);
   const started = performance.now();

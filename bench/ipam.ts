@@ -1,7 +1,8 @@
 // How long does it take to assign an address from a pool of a million? The pool is either empty, or full except for one address at a random
 // place, which is the worst case. The calls run in this process without the store, because create.ts measures commits.
-import { join } from "node:path";
-import { ROOT } from "../scripts/steps.mjs";
+import { AddressPool } from "../src/ipam/pool.ts";
+import { parseAddress } from "../src/net/address.ts";
+import { median, p99 } from "./statistics.ts";
 
 export const subjects = ["empty", "full but one"];
 
@@ -13,9 +14,7 @@ export const metrics = {
 const SAMPLES = 20_000;
 const POOL = { subnet: "10.0.0.0/12", ipRange: null, gateway: "10.0.0.1", auxAddresses: {} };
 
-export async function measure(subject: string) {
-  const { AddressPool } = await import(join(ROOT, "build/dist/src/ipam/pool.js"));
-  const { parseAddress } = await import(join(ROOT, "build/dist/src/net/address.js"));
+export async function measure(subject: string): Promise<Record<keyof typeof metrics, number>> {
   const pool = new AddressPool(POOL);
   const full = subject === "full but one";
   if (full) for (let n = 0; n < 2 ** 20 - 3; n++) pool.request();
@@ -27,6 +26,5 @@ export async function measure(subject: string) {
     pool.request();
     tookUs[n] = (performance.now() - started) * 1000;
   }
-  tookUs.sort();
-  return { medianUs: tookUs[SAMPLES / 2] ?? 0, p99Us: tookUs[Math.floor(SAMPLES * 0.99)] ?? 0 };
+  return { medianUs: median(tookUs), p99Us: p99(tookUs) };
 }

@@ -3,8 +3,7 @@
 //
 //   host a ── bridge ── TAP ══ weft-sender line ══ TAP ── bridge ── host b
 import { StepError } from "../scripts/steps.mjs";
-import type { Open } from "./child.ts";
-import { open, SENDER } from "./child.ts";
+import { type Open, open, SENDER } from "./child.ts";
 import { at, ip, lab, namespace, veth } from "./topology.ts";
 
 export interface Link {
@@ -25,7 +24,7 @@ const READY_MS = 5000;
 const lines: Open[] = [];
 
 /** Like `twoHosts` in topology.ts. */
-export async function distantHosts(prefix: string, net: string) {
+export async function distantHosts(prefix: string, net: string): Promise<void> {
   const middle = `${prefix}l`;
   await namespace(middle);
   for (const [index, side] of ["a", "b"].entries()) {
@@ -49,7 +48,7 @@ export async function distantHosts(prefix: string, net: string) {
 }
 
 /** Changes the links of all such hosts. */
-export async function useLink({ mbit, rttMs, queueKb, loss = 0, reordering = 0 }: Link) {
+export async function useLink({ mbit, rttMs, queueKb, loss = 0, reordering = 0 }: Link): Promise<void> {
   for (const line of lines) {
     const answer = line.line((text) => text === "ready", READY_MS);
     line.write(`${mbit} ${rttMs / 2} ${queueKb} ${loss} ${reordering}\n`);

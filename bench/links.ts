@@ -1,16 +1,14 @@
 // What does one TCP stream get on links as users have them, and how long does a ping take meanwhile? The links are emulated (line.ts),
 // and the kernel's TCP uses cubic. Programs have their own, and no ping. WEFT_OTHER adds the encrypted overlays of other builds.
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
 import { checkoutOf, OTHERS } from "./builds.ts";
-import type { Link } from "./line.ts";
-import { distantHosts, useLink } from "./line.ts";
-import { soon } from "./mesh.ts";
+import { distantHosts, type Link, useLink } from "./line.ts";
 import { netstackProgram, weftProgram, withServer } from "./program-pair.ts";
 import { throughput } from "./tcp.ts";
 import { tcpFallbackPair } from "./tcp-fallback.ts";
-import type { Subject } from "./topology.ts";
-import { at, ip, lab, weftPair } from "./topology.ts";
+import { soon } from "./time.ts";
+import { at, ip, lab, type Subject, weftPair } from "./topology.ts";
 import { tunnelSubjects } from "./tunnels.ts";
 
 const ALL_LINKS: Record<string, Link> = {
@@ -59,7 +57,7 @@ async function prepare(): Promise<Record<string, Subject | undefined>> {
   paths["over TCP"] = await tcpFallbackPair("lt", "10.235.0", distantHosts);
   paths["wireguard-go"] = wireguard;
   for (const [index, name] of OTHERS.entries())
-    paths[name] = (await weftPair(`l${index}`, `10.239.${index}`, await checkoutOf(name), distantHosts))[1];
+    paths[name] = (await weftPair(`l${index}`, `10.239.${index}`, checkoutOf(name), distantHosts))[1];
   for (const path of Object.values(paths)) await soon(() => ping(path as Subject, 1));
   return paths;
 }
@@ -81,13 +79,13 @@ async function measurePrograms(program: string[], link: Link, seconds: number) {
   return await withServer(program, PROGRAM_HOSTS, (client) => client("download", seconds));
 }
 
-export async function measure(subject: string, { seconds }: { seconds: number }) {
+export async function measure(subject: string, { seconds }: { seconds: number }): Promise<Record<string, number>> {
   const [linkName = "", name = ""] = subject.split(": ");
-  const link = ALL_LINKS[linkName] as Link;
+  const link = ALL_LINKS[linkName]!;
   if (name === PROGRAMS) return await measurePrograms(weftProgram(), link, seconds);
   if (name === NETSTACK) return await measurePrograms(await netstackProgram(), link, seconds);
   prepared ??= prepare();
-  const path = (await prepared)[name] as Subject;
+  const path = (await prepared)[name]!;
   await useLink(link);
   const stream = throughput(path, 1, seconds, ["--omit", String(OMITTED_S)]);
   const [{ gbps }, loadedMs] = await Promise.all([stream, ping(path, OMITTED_S + Math.ceil(seconds))]);

@@ -26,7 +26,7 @@ const CALLS = 5;
 /** After creating new sandboxes, the daemon checks their interfaces once more. */
 const SETTLE_MS = 3000;
 
-const fleets: Map<string, Promise<{ host: string; daemon: number }>> = new Map();
+const fleets = new Map<string, Promise<{ host: string; daemon: number }>>();
 
 async function prepare(subject: string) {
   const services = SERVICES[subject as keyof typeof SERVICES];
@@ -44,7 +44,7 @@ async function prepare(subject: string) {
   return { host: `fleet-${key}`, daemon };
 }
 
-export async function measure(subject: string) {
+export async function measure(subject: string): Promise<Record<string, number>> {
   const fleet = fleets.get(subject) ?? prepare(subject);
   fleets.set(subject, fleet);
   const { host, daemon } = await fleet;

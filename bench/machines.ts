@@ -1,21 +1,21 @@
 // How fast are virtual machines without root, and how soon do they get their addresses? `weft gvproxy` beside gvproxy, with the same QEMU.
 //
-//   machine ─ switch ─ machine                                 one has the socket of -listen-qemu, the other one what the switch has for more
+//   machine ─ switch ─ machine                  one has the socket of -listen-qemu, the other one what the switch has for more
 //   machine ─ switch ─ 127.0.0.1 of the host
-//   machine ─ machine                                          what QEMU itself allows: no switch can be faster
+//   machine ─ machine                           what QEMU itself allows: no switch can be faster
 //
 // The processor is emulated and there are two cores, so QEMU takes most of the time in all cases.
 import { existsSync, mkdirSync } from "node:fs";
-import type { Socket } from "node:net";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 import { guestKernel } from "../test/support/machines/guest-kernel.ts";
 import { GVPROXY as GVPROXY_PATH, gvproxy } from "../test/support/programs/gvproxy.ts";
 import { serve } from "./child.ts";
 import { Guest } from "./guest.ts";
+import { median } from "./statistics.ts";
 import { ip, lab, namespace, veth } from "./topology.ts";
 
 export const WEFT = "weft gvproxy";
@@ -48,8 +48,6 @@ s.sendall(b"POST /connect HTTP/1.1\\r\\nHost: gvproxy\\r\\nContent-Length: 0\\r\
 s.fileno() == 3 or os.dup2(s.fileno(), 3)
 os.set_inheritable(3, True)
 os.execvp(sys.argv[2], sys.argv[2:])`;
-
-const median = (values: number[]) => values.sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? Number.NaN;
 
 async function appears(path: string) {
   for (const deadline = Date.now() + READY_MS; Date.now() < deadline; await wait(20)) if (existsSync(path)) return;
@@ -190,7 +188,7 @@ async function throughput(guest: Guest, address: string, seconds: number) {
   return Number(mbps) / 1000;
 }
 
-const prepared: Map<string, ReturnType<typeof prepare>> = new Map();
+const prepared = new Map<string, ReturnType<typeof prepare>>();
 let direct: ReturnType<typeof prepareDirect> | undefined;
 
 async function between(a: Guest, address: string, seconds: number) {

@@ -3,12 +3,11 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
-import { ROOT, run, StepError } from "../scripts/steps.mjs";
+import { ROOT, StepError } from "../scripts/steps.mjs";
 import { etcdServer, PROGRAM } from "../test/support/programs/etcd-server.ts";
 import { reaches } from "./cluster.ts";
-import type { Member } from "./cluster-hosts.ts";
-import { members, NETWORK, nextName, now, resize } from "./cluster-hosts.ts";
+import { type Member, members, NETWORK, nextName, resize } from "./cluster-hosts.ts";
+import { now } from "./time.ts";
 import { lab, startDaemon } from "./topology.ts";
 
 const FILE = "one manager's file";
@@ -27,7 +26,7 @@ export const metrics = {
 
 const MANAGERS = 3;
 const READY_MS = 60_000;
-const first = () => members[0] as Member;
+const first = () => members[0]!;
 const stateOf = ({ name }: Member) => join(lab.folder, name, "state");
 
 async function until(what: string, test: () => Promise<boolean>) {
@@ -67,16 +66,16 @@ async function claimsOf(absent: Member, at: Member, manager: string, isInEtcd: b
   const network = networks.find(({ name }) => name === NETWORK)?.id ?? "";
   const more = isInEtcd ? [join(stateOf(at), "etcd")] : [];
   const argv = [process.execPath, join(ROOT, "bench/claims.ts"), stateOf(absent), manager, network, ...more];
-  const printed = await run(inNamespace(lab.namespacePath(at.name), argv));
+  const printed = await lab.run(at.name, argv);
   absent.daemon = await startDaemon(absent.name, absent.address);
   return JSON.parse(printed);
 }
 
 async function claims(subject: string): Promise<Record<string, number>> {
-  const worker = members.at(-1) as Member;
+  const worker = members.at(-1)!;
   const costs = await claimsOf(worker, first(), `${first().address}:7946`, subject === ETCD);
   if (subject === FILE) return costs;
-  const manager = members[MANAGERS - 1] as Member;
+  const manager = members[MANAGERS - 1]!;
   const own = await claimsOf(manager, manager, "self", true);
   await until("etcd's return", async () => (await etcdMembers()).length === MANAGERS);
   return { ...costs, ownClaimMs: own.claimMs, ownTransactionMs: own.transactionMs };

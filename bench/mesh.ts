@@ -8,15 +8,14 @@
 // this machine, so the way through two hosts is slower wherever it needs all of them. Therefore there are two more figures. Where
 // host a and the client have one core, and host b and the member the other, none takes the other's time. At a limited rate none is short of
 // time. Then the rate that arrives tells what the way itself can carry, and the CPU time is what two hosts would pay.
-import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run } from "../scripts/steps.mjs";
 import { DIRECT_PORT, HTTP_PORT, IPERF_PORT, serveHttp } from "./balancers.ts";
 import { processSeconds } from "./cpu.ts";
 import { newConnections } from "./service.ts";
 import { throughput } from "./tcp.ts";
-import type { Subject } from "./topology.ts";
-import { ip, lab, namespace, startDaemon, twoHosts, veth, weft } from "./topology.ts";
+import { soon } from "./time.ts";
+import { ip, lab, namespace, type Subject, startCluster, twoHosts, veth, weft } from "./topology.ts";
 
 export const MESH = "by another host";
 export const STRAIGHT = "by the member's host";
@@ -41,7 +40,6 @@ const MEMBER = "mb1";
 const PACE = ["--bitrate", "1G"];
 /** The client's core and the member's. */
 const CORES = ["--affinity", "0,1"];
-const READY_MS = 15_000;
 
 let prepared: Promise<Record<string, Subject>> | undefined;
 
@@ -53,10 +51,7 @@ async function prepare() {
     await ip(host, [`address add ${net}.1/24 dev outside`, "link set outside up"]);
     await ip(CLIENT, [`address add ${net}.2/24 dev ${host}`, `link set dev ${host} up`]);
   }
-  const daemons = [await startDaemon("ma", "10.222.0.1"), await startDaemon("mb", "10.222.0.2")];
-  await weft("ma", ["cluster", "init"]);
-  const token = (await weft("ma", ["cluster", "token", "worker", "-q"])).trim();
-  await weft("mb", ["cluster", "join", "--token", token, "10.222.0.1"]);
+  const daemons = await startCluster("m", "10.222.0");
   await weft("ma", ["network", "create", "-d", "overlay", "front"]);
   // Each path has its own HTTP port, because the member's kernel remembers the client's ports at the others for a while.
   const ports = [IPERF_PORT, HTTP_PORT, DIRECT_PORT].flatMap((port) => ["-p", `${port}:${port}`]);
@@ -118,30 +113,18 @@ async function prepareKernel(): Promise<Record<string, Subject>> {
   };
 }
 
-/** Retries failing work until the hosts know about each other's changes. */
-export async function soon<T>(work: () => Promise<T>): Promise<T> {
-  for (const deadline = Date.now() + READY_MS; ;) {
-    try {
-      return await work();
-    } catch (error) {
-      if (Date.now() > deadline) throw error;
-      await wait(100);
-    }
-  }
-}
-
 /** Pins each daemon to these cores. */
 const pin = (daemons: readonly number[], cores: readonly string[]) =>
   Promise.all(daemons.map((pid, n) => run(["taskset", "--all-tasks", "--pid", "--cpu-list", cores[n] ?? "", String(pid)])));
 
 /** Creates them once. */
-export function paths() {
+export function paths(): Promise<Record<string, Subject>> {
   prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
   return prepared;
 }
 
-export async function measure(subject: string, { seconds }: { seconds: number }) {
-  const path = (await paths())[subject] as Subject;
+export async function measure(subject: string, { seconds }: { seconds: number }): Promise<Record<string, number>> {
+  const path = (await paths())[subject]!;
   const full = await throughput(path, 1, seconds);
   const paced = await throughput(path, 1, seconds, PACE);
   await pin(path.daemons, ["0", "1"]);

@@ -8,7 +8,7 @@ const TYPE_A = 1;
 /** The header is followed by the name, its type and its class. */
 const HEADER_BYTES = 12;
 
-const numbers: Map<string, number> = new Map();
+const numbers = new Map<string, number>();
 const socket = createSocket("udp4");
 socket.on("message", (query, { port, address }) => {
   const end = query.indexOf(0, HEADER_BYTES) + 5;

@@ -5,8 +5,8 @@
 import { setTimeout as wait } from "node:timers/promises";
 import { LOADS, rateOn } from "./connections.ts";
 import { DockerHost, IMAGE, NGINX } from "./docker-host.ts";
-import { usage } from "./footprint.ts";
-import { summary } from "./report.ts";
+import { percentOfCore, usage } from "./footprint.ts";
+import { median } from "./statistics.ts";
 
 export const subjects = ["observed / not observed"];
 export const rounds = 1;
@@ -36,7 +36,7 @@ async function idle(host: DockerHost, isOn: boolean, ms: number) {
   const first = usage(host);
   await wait(ms);
   const last = usage(host);
-  return { memoryMb: last.memoryMb, percentOfCore: ((last.cpuMs - first.cpuMs) / (last.atMs - first.atMs)) * 100 };
+  return { memoryMb: last.memoryMb, percentOfCore: percentOfCore(first, last) };
 }
 
 async function rates(host: DockerHost, isOn: boolean) {
@@ -45,7 +45,7 @@ async function rates(host: DockerHost, isOn: boolean) {
   return { nginx, redis, fresh: await rateOn(host, "bridge", LOADS.fresh) };
 }
 
-export function measure(_: string, { seconds }: { seconds: number }) {
+export function measure(_: string, { seconds }: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   const host = new DockerHost("weft-bench-observe", { hasCgroupV2: true });
   return host.during(async () => {
     await host.docker("network", "create", "on-bridge");
@@ -53,13 +53,13 @@ export function measure(_: string, { seconds }: { seconds: number }) {
     await host.docker(...start, "redis-bridge", IMAGE, "redis-server", "--save", "", "--protected-mode", "no");
     for (let number = 1; number < CONTAINERS; number++)
       await host.docker(...start, number === 1 ? "nginx-bridge" : `web-${number}`, IMAGE, ...NGINX);
-    const pairs = [] as Record<"on" | "off", Awaited<ReturnType<typeof rates>>>[];
+    const pairs: Record<"on" | "off", Awaited<ReturnType<typeof rates>>>[] = [];
     while (pairs.length < PAIRS * seconds) {
       const isOnFirst = pairs.length % 2 === 0;
       const [first, second] = [await rates(host, isOnFirst), await rates(host, !isOnFirst)];
       pairs.push(isOnFirst ? { on: first, off: second } : { on: second, off: first });
     }
-    const ratio = (load: "nginx" | "redis" | "fresh") => summary(pairs.map(({ on, off }) => on[load] / off[load])).median;
+    const ratio = (load: "nginx" | "redis" | "fresh") => median(pairs.map(({ on, off }) => on[load] / off[load]));
     const [off, on] = [await idle(host, false, IDLE_MS * seconds), await idle(host, true, IDLE_MS * seconds)];
     const more = { percentOfCore: on.percentOfCore - off.percentOfCore, memoryMb: on.memoryMb - off.memoryMb };
     return { nginx: ratio("nginx"), redis: ratio("redis"), fresh: ratio("fresh"), ...more };

@@ -1,9 +1,10 @@
 // What do containers notice while their host's daemon is killed, hung, restarted, upgraded or replaced? The hosts are stock machines with
-// systemd, Docker and the packages. All clients run at the same time (test/support/stock/outage-scene.ts), until the next daemon has settled.
+// systemd, Docker and the packages. All clients run at the same time (test/support/stock/outage-scene.ts), until the next daemon has
+// settled.
 import { setTimeout as wait } from "node:timers/promises";
 import { dim } from "../scripts/steps.mjs";
-import { importSupport } from "../test/runner/import-support.ts";
-import type { Noticed, OutageScene as Scene } from "../test/support/stock/outage-scene.ts";
+import { Lab } from "../test/support/hosts.ts";
+import { type Noticed, OutageScene as Scene } from "../test/support/stock/outage-scene.ts";
 
 const HANG_MS = 8000;
 /** A daemon does some of its start after it has reported that it is ready. */
@@ -86,25 +87,19 @@ function printNoticed(all: readonly Noticed[]) {
   }
 }
 
-let stage: { lab: import("../test/support/hosts.ts").Lab; scene: Promise<Scene> } | null = null;
+const lab = new Lab();
+let started: Promise<Scene> | undefined;
 let measured = 0;
 
-async function prepare() {
-  const [hosts, scenes] = await importSupport("hosts.ts", "stock/outage-scene.ts");
-  const { Lab } = hosts as typeof import("../test/support/hosts.ts");
-  const lab = new Lab();
-  return { lab, scene: (scenes as typeof import("../test/support/stock/outage-scene.ts")).OutageScene.start(lab) };
-}
-
-export async function measure(subject: string, { rounds }: { rounds: number }) {
+export async function measure(subject: string, { rounds }: { rounds: number }): Promise<Record<string, number>> {
   let isOver = true;
-  stage ??= await prepare();
+  started ??= Scene.start(lab);
   try {
-    const noticed = await (EVENTS[subject] as (typeof EVENTS)[string])(await stage.scene);
+    const noticed = await EVENTS[subject]!(await started);
     printNoticed(noticed);
     isOver = ++measured === rounds * subjects.length;
     return figures(noticed);
   } finally {
-    if (isOver) await stage.lab.dispose();
+    if (isOver) await lab.dispose();
   }
 }

@@ -6,8 +6,7 @@ import { serveHttp } from "./balancers.ts";
 import { measure as rate, metrics as rateMetrics } from "./rate.ts";
 import { newConnections, metrics as serviceMetrics } from "./service.ts";
 import { throughput } from "./tcp.ts";
-import type { Subject } from "./topology.ts";
-import { lab, namespace, startDaemon, weft } from "./topology.ts";
+import { lab, namespace, type Subject, startDaemon, weft } from "./topology.ts";
 
 export const OPEN = "without rules";
 export const CLOSED = "1,000 rules on both";
@@ -35,7 +34,7 @@ async function close(network: string, subnet: string) {
   await weft(HOST, ["policy", "apply", "--network", network, "-f", path]);
 }
 
-export async function prepare() {
+export async function prepare(): Promise<Record<string, Subject>> {
   await namespace(HOST);
   const daemons = [await startDaemon(HOST, null)];
   const made: Record<string, Subject> = {};
@@ -56,9 +55,9 @@ export async function prepare() {
   return made;
 }
 
-export async function measure(title: string, options: { seconds: number }) {
+export async function measure(title: string, options: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   prepared ??= prepare();
-  const subject = (await prepared)[title] as Subject;
+  const subject = (await prepared)[title]!;
   const { gbps } = await throughput(subject, 1, options.seconds);
   const requests = await newConnections(subject, options.seconds);
   return { gbps1: gbps, kpps: (await rate(subject, options)).kpps, requests };

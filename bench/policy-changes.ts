@@ -3,10 +3,10 @@
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { ROOT, StepError } from "../scripts/steps.mjs";
-import type { Open } from "./child.ts";
-import { open } from "./child.ts";
-import { members, NETWORK, now, resize } from "./cluster-hosts.ts";
-import { summary } from "./report.ts";
+import { type Open, open } from "./child.ts";
+import { members, NETWORK, resize } from "./cluster-hosts.ts";
+import { median, p99 } from "./statistics.ts";
+import { now } from "./time.ts";
 import { weft } from "./topology.ts";
 
 export const subjects = ["10 hosts"];
@@ -102,12 +102,9 @@ export async function measure(): Promise<Record<string, number>> {
     await Promise.all(connected);
     await wait(PAUSE_MS);
   }
-  const figures = Object.entries(samples).flatMap(([kind, values]) => {
-    const sorted = values.toSorted((a, b) => a - b);
-    return [
-      [`${kind}P50Ms`, summary(values).median],
-      [`${kind}P99Ms`, sorted[Math.ceil(sorted.length * 0.99) - 1] ?? Number.NaN],
-    ];
-  });
-  return { commandMs: summary(commands).median, ...Object.fromEntries(figures) };
+  const figures = Object.entries(samples).flatMap(([kind, values]) => [
+    [`${kind}P50Ms`, median(values)],
+    [`${kind}P99Ms`, p99(values)],
+  ]);
+  return { commandMs: median(commands), ...Object.fromEntries(figures) };
 }

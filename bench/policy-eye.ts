@@ -10,13 +10,13 @@
 import { createSocket } from "node:dgram";
 import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
+import { now } from "./time.ts";
 
 const PORT = 7007;
 const INTERVAL_MS = 5;
 /** After this long, an answer counts as missing. */
 const SILENCE_MS = 400;
 
-const now = () => Number(process.hrtime.bigint()) / 1e6;
 const say = (what: string, at = now()) => console.log(`${what} ${at}`);
 
 const server = createSocket("udp4");

@@ -1,13 +1,10 @@
-// Counts what hosts send by one port, by rules of nftables in their namespaces. They count whole IP packets.
-import { inNamespace } from "../scripts/lab.ts";
-import { run } from "../scripts/steps.mjs";
 import { lab } from "./topology.ts";
 
 const TABLE = "inet weft-bench";
 
 /** Returns a function that resolves to the UDP and TCP bytes since this call. */
-export async function count(hosts: string[], port: number) {
-  const nft = (host: string, ...argv: string[]) => run(inNamespace(lab.namespacePath(host), ["nft", ...argv]));
+export async function count(hosts: string[], port: number): Promise<() => Promise<{ udp: number; tcp: number }>> {
+  const nft = (host: string, ...argv: string[]) => lab.run(host, ["nft", ...argv]);
   const rule = (protocol: string) => `add rule ${TABLE} out ${protocol} dport ${port} counter name by_${protocol}
     add rule ${TABLE} out ${protocol} sport ${port} ${protocol} dport != ${port} counter name by_${protocol}`;
   const rules = `add table ${TABLE}\ndelete table ${TABLE}\nadd table ${TABLE}

@@ -1,7 +1,7 @@
 // What does it cost the daemon to publish one more port, or one less, when there are thousands? The cost should depend on the change only,
 // because the same thread serves the API and the sandboxes' DNS.
 import { processSeconds } from "./cpu.ts";
-import { each, makeFleet, NETWORKS, namesOf, POOL } from "./fleet.ts";
+import { each, type Fleet, makeFleet, NETWORKS, namesOf, POOL } from "./fleet.ts";
 
 const [SMALL, LARGE] = ["of a sandbox with one port", "of a sandbox with 100 ports"];
 export const subjects = [SMALL, LARGE];
@@ -19,11 +19,15 @@ const ALONE = "alone";
 
 /** Separate ports, as if each had its own `-p`. */
 const spec = (hostPort: number) => ({
-  ...{ protocol: "tcp", hostAddress: "0.0.0.0", hostPortFirst: hostPort, hostPortLast: hostPort },
-  ...{ portFirst: hostPort - 5000, portLast: hostPort - 5000 },
+  protocol: "tcp",
+  hostAddress: "0.0.0.0",
+  hostPortFirst: hostPort,
+  hostPortLast: hostPort,
+  portFirst: hostPort - 5000,
+  portLast: hostPort - 5000,
 });
 
-let fleet: Promise<Awaited<ReturnType<typeof makeFleet>>> | undefined;
+let fleet: Promise<Fleet> | undefined;
 
 async function prepare() {
   const made = await makeFleet("p");
@@ -36,7 +40,7 @@ async function prepare() {
   return made;
 }
 
-export async function measure(subject: string) {
+export async function measure(subject: string): Promise<Record<keyof typeof metrics, number>> {
   fleet ??= prepare();
   const { client, daemon } = await fleet;
   const sandbox = subject === SMALL ? ALONE : "bench-0";

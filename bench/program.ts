@@ -12,6 +12,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import type { TcpSocket as Socket } from "../src/tcp/types.ts";
+import { median } from "./statistics.ts";
 
 const [checkout = "", role, place = "", value = ""] = process.argv.slice(2);
 const { startHost }: typeof import("../src/portable/library.ts") = createRequire(import.meta.url)(join(checkout, "build/library.cjs"));
@@ -64,7 +65,7 @@ async function roundTripUs(socket: Socket) {
     await exchange(socket);
     times.push((performance.now() - startedMs) * 1000);
   }
-  return times.sort((a, b) => a - b)[ROUND_TRIPS / 2];
+  return median(times);
 }
 
 /** The first second doesn't count. */

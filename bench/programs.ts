@@ -52,7 +52,7 @@ export async function measure(subject: string, { seconds }: { seconds: number })
   if (subject === OVER_TCP) return await withServer(weftProgram(), WITHOUT_UDP, (client) => client("client", seconds));
   if (subject === ONE_PROCESS) return await measurementsOf(`${OPEN.prefix}a`, [...weftProgram(), "both", "", String(seconds)]);
   const isWeft = subject !== NETSTACK;
-  const program = isWeft ? weftProgram(subject === EMBEDDED ? undefined : await checkoutOf(subject)) : await netstackProgram();
+  const program = isWeft ? weftProgram(subject === EMBEDDED ? undefined : checkoutOf(subject)) : await netstackProgram();
   const figures = await (isWeft ? measureWeft(program, seconds) : withServer(program, OPEN, (client) => client("client", seconds)));
   const { mbps = 0 } = await withServer(program, OPEN, (client) => client("download", seconds));
   return { ...figures, freshMbps: mbps };

@@ -22,11 +22,15 @@ const HALVINGS = 6;
 const DRAIN_MS = 100;
 
 /** @param ratePerSecond 0: as fast as possible */
-export async function offer(subject: Subject, ratePerSecond: number, seconds: number) {
+export async function offer(
+  subject: Subject,
+  ratePerSecond: number,
+  seconds: number,
+): Promise<{ loss: number; offeredPps: number; receivedPps: number }> {
   const own = subject.serverAddress ?? subject.address;
   const sink = await serve(subject.server, [SENDER, "sink", own, String(PORT)], /^ready\n/);
-  let blast;
-  let counted;
+  let blast: { sent: number; refused: number; seconds: number };
+  let counted: string;
   try {
     blast = await ask(subject.client, [SENDER, "blast", subject.address, ...[PORT, BYTES, seconds, ratePerSecond].map(String)]);
     await wait(DRAIN_MS);
@@ -38,7 +42,7 @@ export async function offer(subject: Subject, ratePerSecond: number, seconds: nu
   return { loss: 1 - received / offered, offeredPps: offered / blast.seconds, receivedPps: received / blast.seconds };
 }
 
-export async function measure(subject: Subject, options: { seconds: number }) {
+export async function measure(subject: Subject, options: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   const overload = await offer(subject, 0, options.seconds);
   const answer = { overloadKpps: overload.receivedPps / 1e3, offeredKpps: overload.offeredPps / 1e3 };
   if (overload.loss <= LOSS_MAX) return { kpps: overload.receivedPps / 1e3, ...answer };

@@ -2,10 +2,11 @@
 // monotonic clock in milliseconds at which a TCP connection to the name was answered. No port needs to be open: a refusal is an answer.
 //
 //   node reach.ts < names
-import { createSocket } from "node:dgram";
-import type { Socket } from "node:net";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { createInterface } from "node:readline";
+import { setTimeout as wait } from "node:timers/promises";
+import { connectResolver, hasAnswer, queryFor } from "./dns-messages.ts";
+import { now } from "./time.ts";
 
 const RESOLVER = "127.0.0.11";
 const CLOSED_PORT = 9;
@@ -13,15 +14,11 @@ const CLOSED_PORT = 9;
 const PAUSE_MS = 2;
 const LOST_MS = 100;
 
-const now = () => Number(process.hrtime.bigint()) / 1e6;
-const socket = createSocket("udp4");
-await new Promise((done) => socket.connect(53, RESOLVER, () => done(undefined)));
+const socket = await connectResolver(RESOLVER);
 
 /** Looks up the IPv4 address of a name. Null: no such name, or no answer. */
 function resolve(name: string): Promise<string | null> {
-  const labels = name.split(".").map((label) => Buffer.concat([Buffer.of(label.length), Buffer.from(label)]));
   const id = Math.floor(Math.random() * 65536);
-  const header = Buffer.of(id >> 8, id & 255, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0);
   return new Promise((done) => {
     const end = (address: string | null) => {
       clearTimeout(timer);
@@ -31,18 +28,18 @@ function resolve(name: string): Promise<string | null> {
     const take = (answer: Buffer) => {
       if (answer.readUInt16BE(0) !== id) return;
       // The last record's address is at the end, because the query has no EDNS.
-      end(answer.readUInt16BE(6) > 0 ? answer.subarray(-4).join(".") : null);
+      end(hasAnswer(answer) ? answer.subarray(-4).join(".") : null);
     };
     const timer = setTimeout(end, LOST_MS, null);
     socket.on("message", take);
-    socket.send(Buffer.concat([header, ...labels, Buffer.of(0, 0, 1, 0, 1)]));
+    socket.send(queryFor(name, id));
   });
 }
 
 /** Resolves when the address answers. */
 function answered(address: string): Promise<void> {
   return new Promise((done) => {
-    const open: Set<Socket> = new Set();
+    const open = new Set<Socket>();
     const end = () => {
       clearInterval(timer);
       for (const one of open) one.destroy();
@@ -62,12 +59,8 @@ function answered(address: string): Promise<void> {
 }
 
 async function reach(name: string) {
-  let address = null;
-  for (;;) {
-    address = await resolve(name);
-    if (address !== null) break;
-    await new Promise((done) => setTimeout(done, PAUSE_MS));
-  }
+  let address = await resolve(name);
+  while (address === null) address = await wait(PAUSE_MS).then(() => resolve(name));
   await answered(address);
   console.log(`${name} ${now()}`);
 }

@@ -3,12 +3,15 @@
 //
 //   WEFT_BENCH_PEERS=100,5000   other sizes
 import { randomBytes } from "node:crypto";
-import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
-import { ROOT, StepError } from "../scripts/steps.mjs";
+import { StepError } from "../scripts/steps.mjs";
+import { systemClock } from "../src/base/clock.ts";
 import type { EspEvent } from "../src/datapath/datapath-api.ts";
 import type { AssociationDeclaration as Association } from "../src/datapath/declarations.ts";
-import type { Keys } from "../src/keys/service.ts";
+import { HandshakeFilter } from "../src/datapath/handshakes/filter.ts";
+import { KeyMaterial } from "../src/datapath/key-material.ts";
+import { Keys, type KeysOptions } from "../src/keys/service.ts";
+import { MemoryStore } from "../src/store/memory.ts";
 import { sizeOf, subjectsOf } from "./sizes.ts";
 
 export const subjects = subjectsOf("WEFT_BENCH_PEERS", [1000]);
@@ -21,56 +24,57 @@ export const metrics = {
 const HUB = "10.255.0.1";
 const ESP_PORT = 4500;
 
-const dist = (path: string) => import(join(ROOT, "build/dist/src", path));
-
 class Host {
-  address: string;
-  hosts: Map<string, Host>;
-  filter;
-  keys: Keys;
-
-  inbox: (() => void)[] = [];
-  associations: Map<string, readonly Association[]> = new Map();
+  readonly address: string;
+  readonly hosts: ReadonlyMap<string, Host>;
+  readonly filter = new HandshakeFilter();
+  readonly keys: Keys;
+  readonly inbox: (() => void)[] = [];
+  readonly associations = new Map<string, readonly Association[]>();
   listener: (event: EspEvent) => void = () => {};
   cpuMs = 0;
 
-  constructor(address: string, hosts: Map<string, Host>, { Keys, HandshakeFilter, systemClock }: any) {
+  constructor(address: string, hosts: ReadonlyMap<string, Host>) {
     this.address = address;
     this.hosts = hosts;
-    this.filter = new HandshakeFilter();
     const nothing = async () => {};
-    const store = { get: async () => null, list: async () => [], survey: async () => ({ entries: [], damaged: [] }), commit: nothing };
-    const datapath = {
-      declare: async (owner: string, { associations }: { associations: Association[] }) => void this.associations.set(owner, associations),
+    const datapath: KeysOptions["datapath"] = {
+      declare: async (owner, { associations = [] }) => void this.associations.set(owner, associations),
+      withdraw: nothing,
       awaitPeer: nothing,
-      expectHandshakes: async (peer: string, sender: unknown) => this.filter.expect(peer, sender),
-      sendHandshake: async (datagram: Uint8Array, to: { address: string }) => this.#send(to.address, datagram),
-      tell: async (peer: string, text: Uint8Array) => this.#seal(peer, text),
-      probe: async (peer: string) => this.#seal(peer, new Uint8Array()),
-      onEspEvent: (listener: Host["listener"]) => {
+      expectHandshakes: async (peer, sender) => this.filter.expect(peer, sender),
+      sendHandshake: async (datagram, to) => this.#send(to.address, datagram),
+      tell: async (peer, text) => this.#seal(peer, text),
+      probe: async (peer) => this.#seal(peer, new Uint8Array()),
+      dumpAssociations: async () => [],
+      dumpRelays: async () => [],
+      onEspEvent: (listener) => {
         this.listener = listener;
       },
     };
+    const store = new MemoryStore();
     const limits = { rekeyS: 3600, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 0 };
     const relay = { mbit: 0, avoid: false };
     this.keys = new Keys({ store, datapath, clock: systemClock, randomBytes, underlayAddresses: [address], limits, relay, log() {} });
   }
 
-  #send(to: string, datagram: Uint8Array) {
-    const other = this.hosts.get(to) as Host;
+  #send(to: string, datagram: Uint8Array): boolean {
+    const other = this.hosts.get(to)!;
     other.inbox.push(() => {
       const admitted = other.filter.admit(datagram, performance.now());
       if (admitted !== null) other.listener({ kind: "handshake", ...admitted, sender: this.address, senderPort: ESP_PORT });
     });
+    return true;
   }
 
-  #seal(to: string, text: Uint8Array) {
-    const other = this.hosts.get(to) as Host;
+  #seal(to: string, text: Uint8Array): boolean {
+    const other = this.hosts.get(to)!;
     const out = this.associations.get(`keys/${to}`)?.find(({ current }) => current);
     other.inbox.push(() => {
       const found = other.associations.get(`keys/${this.address}`)?.find(({ direction, spi }) => direction === "in" && spi === out?.spi);
       if (found !== undefined) other.listener({ kind: "told", association: found.id, text, sender: this.address, senderPort: ESP_PORT });
     });
+    return true;
   }
 
   /** Counts the CPU time of the work, and of all that it queues. */
@@ -100,18 +104,16 @@ async function rekey(initiators: Host[], hub: Host) {
 }
 
 export async function measure(subject: string): Promise<Record<string, number>> {
-  const paths = ["keys/service.js", "datapath/handshakes/filter.js", "datapath/key-material.js", "base/clock.js"];
-  const modules = Object.assign({}, ...(await Promise.all(paths.map(dist))));
-  const hosts: Map<string, Host> = new Map();
+  const hosts = new Map<string, Host>();
   const addresses = Array.from({ length: sizeOf(subject) }, (_, n) => `10.254.${n >> 8}.${n & 255}`);
-  for (const address of [HUB, ...addresses]) hosts.set(address, new Host(address, hosts, modules));
+  for (const address of [HUB, ...addresses]) hosts.set(address, new Host(address, hosts));
   const [hub, ...peers] = [...hosts.values()] as [Host, ...Host[]];
   for (const { keys } of hosts.values()) await keys.start();
   for (const peer of peers) {
     const seed = randomBytes(32);
     const terms = { kind: "seed", transport: "udp", localId: null, peerId: null } as const;
-    await hub.keys.setPeer(peer.address, 4789, { ...terms, seed: new modules.KeyMaterial(Uint8Array.from(seed)) });
-    await peer.keys.setPeer(HUB, 4789, { ...terms, seed: new modules.KeyMaterial(Uint8Array.from(seed)) });
+    await hub.keys.setPeer(peer.address, 4789, { ...terms, seed: new KeyMaterial(Uint8Array.from(seed)) });
+    await peer.keys.setPeer(HUB, 4789, { ...terms, seed: new KeyMaterial(Uint8Array.from(seed)) });
   }
   await exchange([...hosts.values()]);
   return { initiatingMs: await rekey([hub], hub), respondingMs: await rekey(peers, hub) };

@@ -6,12 +6,10 @@ import type { Subject } from "./topology.ts";
 /** Frames of this size fit into a single message to the kernel. */
 const GSO_MAX = 61_000;
 
-export async function relaySubject({
-  lab,
-  namespace,
-  twoHosts,
-  ip,
-}: Pick<typeof import("./topology.ts"), "lab" | "namespace" | "twoHosts" | "ip">): Promise<Subject> {
+/** What this file needs from topology.ts. */
+type Ground = Pick<typeof import("./topology.ts"), "lab" | "namespace" | "twoHosts" | "ip">;
+
+export async function relaySubject({ lab, namespace, twoHosts, ip }: Ground): Promise<Subject> {
   await twoHosts("r", "10.221.0");
   for (const [side, own, other] of [
     ["a", 1, 2],

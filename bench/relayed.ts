@@ -5,12 +5,12 @@
 //                     ║
 //                  manager
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
-import { connect } from "../scripts/link.ts";
+import { connect } from "../scripts/lab/link.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
-import { soon } from "./mesh.ts";
 import { throughput } from "./tcp.ts";
-import { ip, lab, namespace, startDaemon, veth, weft } from "./topology.ts";
+import { soon } from "./time.ts";
+import { ip, lab, namespace, type Subject, startDaemon, veth, weft } from "./topology.ts";
 
 export const RELAYED = "by a manager";
 export const HALF = "between laptop and manager, the slower direction";
@@ -38,9 +38,7 @@ const RULES = `table ip bench {
   chain postrouting { type nat hook postrouting priority srcnat; oifname "eth0" meta l4proto { tcp, udp } masquerade fully-random; }
 }`;
 
-const at = (host: string, argv: string[], options?: { input: string }) => run(inNamespace(lab.namespacePath(host), argv), options);
-
-let prepared: Promise<{ title: string; key: string; client: string; server: string; address: string; daemons: number[] }[]> | undefined;
+let prepared: Promise<Subject[]> | undefined;
 
 /** Returns the path between the laptops, and its two halves. */
 async function prepare() {
@@ -57,8 +55,8 @@ async function prepare() {
     await veth(name, "eth0", router.name, "inside");
     await ip(router.name, ["address add 10.0.2.2/24 dev inside", "link set inside up"]);
     await ip(name, ["address add 10.0.2.15/24 dev eth0", "link set eth0 up", "route add default via 10.0.2.2"]);
-    await at(router.name, ["sysctl", "-qw", "net.ipv4.ip_forward=1"]);
-    await at(router.name, ["nft", "-f", "-"], { input: RULES });
+    await lab.run(router.name, ["sysctl", "-qw", "net.ipv4.ip_forward=1"]);
+    await lab.run(router.name, ["nft", "-f", "-"], { input: RULES });
     daemons.push(await startDaemon(name, null));
     await weft(name, ["cluster", "join", "--token", token, MANAGER.address]);
     boxes.push(await box(name));
@@ -90,7 +88,7 @@ async function box(host: string) {
 /** How many datagrams the routers of idle laptops have forwarded. */
 async function forwarded() {
   const texts = await Promise.all(
-    LAPTOPS.slice(2).map(({ router }) => at(router.name, ["nft", "list", "counter", "ip", "bench", "datagrams"])),
+    LAPTOPS.slice(2).map(({ router }) => lab.run(router.name, ["nft", "list", "counter", "ip", "bench", "datagrams"])),
   );
   return texts.reduce((sum, text) => sum + Number(/packets (\d+)/.exec(text)?.[1]), 0);
 }
@@ -111,5 +109,5 @@ export async function measure(subject: string, { seconds }: { seconds: number })
     const { gbps, machineSecondsPerGb } = await throughput(path, 1, seconds);
     figures.push({ gbps1: gbps, machineSecondsPerGb });
   }
-  return figures.sort((a, b) => a.gbps1 - b.gbps1)[0] as (typeof figures)[0];
+  return figures.sort((a, b) => a.gbps1 - b.gbps1)[0]!;
 }

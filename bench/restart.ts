@@ -29,7 +29,7 @@ export interface Fleet {
   address: string;
 }
 
-const fleets: Map<string, Fleet> = new Map();
+const fleets = new Map<string, Fleet>();
 
 async function prepare(subject: string): Promise<Fleet> {
   const count = COUNTS[subject as keyof typeof COUNTS];
@@ -39,16 +39,21 @@ async function prepare(subject: string): Promise<Fleet> {
     // These two sandboxes are on the same network.
     const [one, other] = ["bench-0", `bench-${NETWORKS}`];
     await each([...new Set([one, other, ...(count > 2 ? namesOf(count) : [])])], POOL, (name) => createSandbox(client, name));
-    const [from, to] = await Promise.all([one, other].map((sandbox) => client.call("sandbox", "Inspect", { sandbox })));
-    const address = to.sandbox.endpoints[0].endpoint.ipv4.split("/")[0];
-    return { key, daemon, client: from.sandbox.namespacePath, server: to.sandbox.namespacePath, address };
+    const inspect = async (sandbox: string) => (await client.call("sandbox", "Inspect", { sandbox })).sandbox!;
+    const from = await inspect(one);
+    const to = await inspect(other);
+    const address = to.endpoints[0]!.endpoint!.ipv4.replace(/\/.*/, "");
+    return { key, daemon, client: from.namespacePath, server: to.namespacePath, address };
   } finally {
     client.close();
   }
 }
 
 /** Returns the longest silence in seconds while `work` replaces a daemon. */
-export async function silence({ client, server, address }: { client: string; server: string; address: string }, work: () => Promise<void>) {
+export async function silence(
+  { client, server, address }: { client: string; server: string; address: string },
+  work: () => Promise<void>,
+): Promise<number> {
   const echo = await serve(server, [SENDER, "echo", address, PORT], /^ready\n/);
   try {
     const listener = await serve(client, [process.execPath, join(ROOT, "bench/silence.ts"), address, PORT], /^ready\n/);
@@ -61,7 +66,7 @@ export async function silence({ client, server, address }: { client: string; ser
   }
 }
 
-export async function measure(subject: string) {
+export async function measure(subject: string): Promise<Record<keyof typeof metrics, number>> {
   const fleet = fleets.get(subject) ?? (await prepare(subject));
   fleets.set(subject, fleet);
   const replaceSeconds = await silence(fleet, async () => {

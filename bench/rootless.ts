@@ -5,7 +5,6 @@
 import { chmodSync, chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 import { throughput } from "./tcp.ts";
 import { ip, lab, namespace, veth } from "./topology.ts";
@@ -30,7 +29,7 @@ const asUser = (argv: string[]) => [
   ...["unshare", "--mount", "--propagation", "slave", join(ROOT, "bench/as-user.sh")],
   ...[String(UID), home, ROOT, process.execPath, ...argv],
 ];
-const weft = (...args: string[]) => run(inNamespace(lab.namespacePath(HOST), asUser(["weft/bin/weft", ...args])));
+const weft = (...args: string[]) => lab.run(HOST, asUser(["weft/bin/weft", ...args]));
 
 /** Reads a pid from a file as soon as it exists. */
 async function pidIn(path: string) {
@@ -71,15 +70,16 @@ async function prepare() {
   const options = ["--config-net", "--mtu", "65520", "--no-map-gw", "--foreground", "--quiet"];
   lab.start(lab.namespacePath(HOST), asUser(["pasta", ...options, String(alone)]), { log });
   const clients: Record<string, string> = { [WEFT]: `/proc/${holder}/root${sandbox}`, [PASTA]: `/proc/${alone}/ns/net` };
-  return { clients, helpers: [holder, await pidIn(join(home, "run/weft/pasta.pid")), alone] };
+  // They outlive the daemon, and aren't in the lab's namespaces.
+  for (const pid of [holder, await pidIn(join(home, "run/weft/pasta.pid")), alone]) lab.adopt(pid);
+  return clients;
 }
 
 let prepared: ReturnType<typeof prepare> | undefined;
-let measured = 0;
 
-export async function measure(subject: string, { seconds, rounds }: { seconds: number; rounds: number }) {
+export async function measure(subject: string, { seconds }: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   prepared ??= prepare();
-  const { clients, helpers } = await prepared;
+  const clients = await prepared;
   const path = {
     key: subject,
     title: subject,
@@ -89,7 +89,5 @@ export async function measure(subject: string, { seconds, rounds }: { seconds: n
     daemons: [],
   };
   const { gbps, machineSecondsPerGb } = await throughput(path, 1, seconds);
-  // They outlive the daemon, and aren't in the lab's namespaces.
-  if (++measured === rounds * subjects.length) for (const pid of helpers) process.kill(pid, "SIGKILL");
   return { gbps1: gbps, machineSecondsPerGb };
 }

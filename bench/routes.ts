@@ -3,12 +3,11 @@
 // cross one engine instead of two.
 //
 //   client ── host a ══ underlay veth, MTU 1500 ══ host b ── server
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
-import { soon } from "./mesh.ts";
 import { throughput } from "./tcp.ts";
-import type { Subject } from "./topology.ts";
-import { ip, lab, namespace, startDaemon, twoHosts, veth, weft } from "./topology.ts";
+import { soon } from "./time.ts";
+import { ip, lab, namespace, type Subject, startCluster, twoHosts, veth, weft } from "./topology.ts";
 
 export const DIRECT = "directly";
 export const WRAPPED = "by VXLAN";
@@ -28,10 +27,7 @@ let prepared: Promise<Record<string, Subject>> | undefined;
 
 async function prepare() {
   await twoHosts("r", "10.224.0");
-  const daemons = [await startDaemon("ra", "10.224.0.1"), await startDaemon("rb", "10.224.0.2")];
-  await weft("ra", ["cluster", "init"]);
-  const token = (await weft("ra", ["cluster", "token", "worker", "-q"])).trim();
-  await weft("rb", ["cluster", "join", "--token", token, "10.224.0.1"]);
+  const daemons = await startCluster("r", "10.224.0");
   const networks = { plain: "auto", wrapped: "always" };
   for (const [name, encapsulate] of Object.entries(networks))
     await weft("ra", ["network", "create", "-d", "routed", "--encapsulate", encapsulate, name]);
@@ -44,7 +40,7 @@ async function prepare() {
   const [server] = JSON.parse(await weft("rb", ["sandbox", "inspect", "rb1"]));
   const address = (name: string) => server.NetworkSettings.Networks[name].IPAddress;
   await soon(async () => {
-    const route = await run(inNamespace(lab.namespacePath("ra"), ["ip", "route", "get", address("plain")]));
+    const route = await lab.run("ra", ["ip", "route", "get", address("plain")]);
     if (!route.includes(" dev underlay ")) throw new StepError("the hosts don't go directly", route);
   });
   const path = { client: lab.namespacePath("ra1"), server: lab.namespacePath("rb1"), daemons };
@@ -99,13 +95,13 @@ async function prepareKernel(): Promise<Record<string, Subject>> {
 }
 
 /** Creates them once. */
-export function paths() {
+export function paths(): Promise<Record<string, Subject>> {
   prepared ??= Promise.all([prepare(), prepareKernel()]).then(([weft, kernel]) => ({ ...weft, ...kernel }));
   return prepared;
 }
 
-export async function measure(subject: string, { seconds }: { seconds: number }) {
-  const route = (await paths())[subject] as Subject;
+export async function measure(subject: string, { seconds }: { seconds: number }): Promise<Record<string, number>> {
+  const route = (await paths())[subject]!;
   const { gbps, machineSecondsPerGb, daemonSecondsPerGb } = await throughput(route, 1, seconds);
   return { gbps1: gbps, machineSecondsPerGb, ...(route.daemons.length > 0 ? { daemonSecondsPerGb } : {}) };
 }

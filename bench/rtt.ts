@@ -13,10 +13,15 @@ export const metrics = {
 const PORT = 7802;
 const BYTES = 64;
 
-export async function measure(subject: Subject, options: { seconds: number }) {
+export async function measure(subject: Subject, options: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   const echo = await serve(subject.server, [SENDER, "echo", subject.address, String(PORT)], /^ready\n/);
   try {
-    const result = await ask(subject.client, [SENDER, "rtt", subject.address, ...[PORT, BYTES, options.seconds].map(String)]);
+    const result = await ask<{ p50Us: number; p99Us: number }>(subject.client, [
+      SENDER,
+      "rtt",
+      subject.address,
+      ...[PORT, BYTES, options.seconds].map(String),
+    ]);
     return { p50Us: result.p50Us, p99Us: result.p99Us };
   } finally {
     await echo.end();

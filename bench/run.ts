@@ -48,7 +48,6 @@ import * as publish from "./publish.ts";
 import * as rate from "./rate.ts";
 import * as rekeys from "./rekeys.ts";
 import * as relayed from "./relayed.ts";
-import type { Samples } from "./report.ts";
 import { print } from "./report.ts";
 import * as restart from "./restart.ts";
 import * as rootless from "./rootless.ts";
@@ -61,9 +60,11 @@ import * as siteGaps from "./site-gaps.ts";
 import * as sleep from "./sleep.ts";
 import * as slow from "./slow.ts";
 import * as start from "./start.ts";
+import { shuffled } from "./statistics.ts";
 import * as tcp from "./tcp.ts";
 import { tcpFallbackPair } from "./tcp-fallback.ts";
 import { buildSubjects, lab } from "./topology.ts";
+import type { Samples } from "./verdicts.ts";
 
 // Node reads this file in each process, which takes 50 ms. A daemon started by systemd doesn't have the variable.
 delete process.env.NODE_EXTRA_CA_CERTS;
@@ -167,12 +168,6 @@ function roundsOf(key: string, { rounds, areRoundsGiven }: ReturnType<typeof opt
   return "rounds" in question && !areRoundsGiven ? question.rounds : rounds;
 }
 
-const shuffled = <T>(items: readonly T[]): T[] =>
-  items
-    .map((item) => ({ item, rank: Math.random() }))
-    .sort((a, b) => a.rank - b.rank)
-    .map(({ item }) => item);
-
 /** Describes the machine, to put the numbers into context. */
 function machine() {
   const meminfo = Math.round(totalmem() / 2 ** 30);
@@ -235,6 +230,7 @@ async function measureAll(chosen: ReturnType<typeof options>, titles: Record<str
       }
     }
     await lab.tearDown();
+    lab.claim();
   }
   if (!chosen.kernel) {
     for (const [key, question] of Object.entries(OWN_QUESTIONS).filter(([name]) => chosen.only.includes(name))) {
@@ -256,12 +252,10 @@ const namesAndValues = (values: Record<string, unknown>) =>
     .join(", ");
 
 /** Runs the benchmarks named on the command line, and returns the exit code. */
-export async function main() {
-  let claimed = false;
+export async function main(): Promise<number> {
   try {
     const chosen = options();
-    await lab.claim();
-    claimed = true;
+    lab.claim();
     const facts = machine();
     console.log(dim(namesAndValues(facts)));
     const titles: Record<string, string> = {};
@@ -278,10 +272,9 @@ export async function main() {
     console.log(`\n${bold("written to")} ${path}`);
     return 0;
   } catch (error) {
-    if (lab.interrupted) await new Promise(() => {});
     report(error);
     return 1;
   } finally {
-    if (claimed) await lab.tearDown();
+    await lab.tearDown();
   }
 }

@@ -1,9 +1,9 @@
 // Do more workers forward more? Pairs of sandboxes on one bridge network talk by TCP at the same time, as many pairs as the daemon has
 // workers. Each pair also needs processors for its two programs, so this needs a machine with four cores at least.
 import { availableParallelism } from "node:os";
+import { sum } from "./statistics.ts";
 import { throughput } from "./tcp.ts";
-import type { Subject } from "./topology.ts";
-import { lab, namespace, startDaemon, weft } from "./topology.ts";
+import { lab, namespace, type Subject, startDaemon, weft } from "./topology.ts";
 
 const PROCESSORS = availableParallelism();
 const COUNTS = [1, 2, 4, 8].filter((count) => 2 * count <= PROCESSORS);
@@ -18,7 +18,7 @@ export const metrics = {
   secondsPerGb: { title: "CPU time per GB, the daemon", unit: "s", digits: 3 },
 };
 
-const prepared: Map<string, Promise<Subject[]>> = new Map();
+const prepared = new Map<string, Promise<Subject[]>>();
 
 /** Starts a daemon with this many workers and pairs of sandboxes. */
 async function prepare(count: number) {
@@ -41,12 +41,12 @@ async function prepare(count: number) {
   return pairs;
 }
 
-export async function measure(subject: string, { seconds }: { seconds: number }) {
+export async function measure(subject: string, { seconds }: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
   const count = Number.parseInt(subject, 10);
   const pairs = prepared.get(subject) ?? prepare(count);
   prepared.set(subject, pairs);
   const results = await Promise.all((await pairs).map((pair) => throughput(pair, 1, seconds)));
-  const gbps = results.reduce((sum, one) => sum + one.gbps, 0);
+  const gbps = sum(results.map((one) => one.gbps));
   // Each pair measured the whole daemon, while all of them were sending.
   return { gbps, secondsPerGb: Math.max(...results.map((one) => (one.daemonSecondsPerGb * one.gbps) / gbps)) };
 }

@@ -1,9 +1,8 @@
 // Agents of serf, the program that made this way of finding dead hosts known, on the hosts of the cluster's benchmark. They have serf's
 // defaults for a LAN. Another port keeps them apart from Weft.
-
-import type { Open } from "./child.ts";
-import { open } from "./child.ts";
-import { link, now, PLACES } from "./cluster-hosts.ts";
+import { type Open, open } from "./child.ts";
+import { link, PLACES } from "./cluster-hosts.ts";
+import { now } from "./time.ts";
 import { lab } from "./topology.ts";
 
 export const SERF_PORT = 7947;
@@ -30,8 +29,17 @@ async function noticed(agents: Serf[], of: Serf, event: string) {
   return now();
 }
 
+export interface Serfs {
+  readonly pids: number[];
+  /** Kills the last agent, and returns how many seconds passed until all others knew. Then restarts it. */
+  kill(): Promise<number>;
+  /** Calls `tell` each time an agent declares another one dead. */
+  onFailed(tell: (name: string) => void): void;
+  end(): Promise<unknown>;
+}
+
 /** Starts `count` agents that know each other. */
-export async function serfs(count: number) {
+export async function serfs(count: number): Promise<Serfs> {
   await link();
   const agents: Serf[] = [];
   for (const place of PLACES.slice(0, count)) {
@@ -41,9 +49,8 @@ export async function serfs(count: number) {
     await known;
   }
   return {
-    /** Kills the last agent, and returns how many seconds passed until all others knew. Then restarts it. */
     async kill() {
-      const victim = agents.pop() as Serf;
+      const victim = agents.pop()!;
       const known = noticed(agents, victim, "EventMemberFailed");
       const started = now();
       await victim.agent.end("SIGKILL");
@@ -54,8 +61,7 @@ export async function serfs(count: number) {
       return seconds;
     },
     pids: agents.map(({ agent }) => agent.pid),
-    /** Calls `tell` each time an agent declares another one dead. */
-    onFailed(tell: (name: string) => void) {
+    onFailed(tell) {
       for (const { agent } of agents) {
         agent.onLine((line) => {
           const [, name] = /serf: EventMemberFailed: (\S+)/.exec(line) ?? [];

@@ -1,7 +1,6 @@
 // What does a service cost: TCP and small datagrams through its VIP against the same to the member itself, and new connections a second
 // against other load balancers? Each HTTP request has a connection of its own (ab), and the server is haproxy, which answers them itself.
-
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
 import { HTTP_PORT } from "./balancers.ts";
 import { measure as rate, metrics as rateMetrics } from "./rate.ts";
@@ -18,7 +17,7 @@ export const metrics = {
 
 const CLIENTS = 16;
 
-export async function newConnections(subject: Subject, seconds: number) {
+export async function newConnections(subject: Subject, seconds: number): Promise<number> {
   const argv = [
     "ab",
     "-q",
@@ -38,7 +37,7 @@ export async function newConnections(subject: Subject, seconds: number) {
   return perSecond;
 }
 
-export async function measure(subject: Subject, options: { seconds: number }) {
+export async function measure(subject: Subject, options: { seconds: number }): Promise<Record<string, number>> {
   const { gbps } = await throughput(subject, 1, options.seconds);
   const requests = await newConnections(subject, options.seconds);
   if (subject.key === "haproxy") return { gbps1: gbps, requests }; // haproxy doesn't balance UDP

@@ -4,9 +4,8 @@
 // them is printed too.
 //
 //   node --expose-gc simulated-changes.ts HOSTS
-import { SimulatedCluster } from "./simulated-cluster.ts";
-
-export type Use = ReturnType<SimulatedCluster["used"]>;
+import { SimulatedCluster, type Use } from "./simulated-cluster.ts";
+import { median } from "./statistics.ts";
 
 /** A manager gathers changes for less than this virtual time, and heartbeats are further apart. */
 const AT_ONCE_MS = 1000;
@@ -23,9 +22,6 @@ async function useOf(work: () => Promise<unknown>): Promise<Use> {
   const { ms, messages, bytes } = cluster.used();
   return { ms: ms - before.ms, messages: messages - before.messages, bytes: bytes - before.bytes };
 }
-
-/** @param values an odd number of them */
-const median = (values: number[]) => values.toSorted((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
 
 /** Makes a change several times, and returns the medians. */
 async function figuresOf(key: string, change: (n: number) => Promise<unknown>) {

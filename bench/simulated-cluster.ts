@@ -3,11 +3,13 @@
 // TLS, signatures and a store on disk would add is missing.
 import { randomBytes } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
+import { batchMessages } from "../src/api/hosts/messages.ts";
+import { BETWEEN } from "../src/api/hosts/services.ts";
 import type { Logger } from "../src/base/log.ts";
-import type { ManagerOptions, Manager as RealManager } from "../src/cluster/manager/manager.ts";
-import type { Batch } from "../src/cluster/protocol.ts";
-import type { NodeRow } from "../src/cluster/rows.ts";
-import { load } from "./absent-host.ts";
+import { found } from "../src/cluster/manager/founding.ts";
+import { Manager, type ManagerOptions } from "../src/cluster/manager/manager.ts";
+import { type Batch, SILENCE_MS } from "../src/cluster/protocol.ts";
+import { CLUSTER_KEY, type NodeRow, readCluster } from "../src/cluster/rows.ts";
 import {
   ENDPOINTS_PER_HOST,
   endpointRow,
@@ -22,17 +24,10 @@ import {
   workerRow,
 } from "./simulated-rows.ts";
 
-const { Manager }: typeof import("../src/cluster/manager/manager.ts") = await load("cluster/manager/manager.js");
-const { found }: typeof import("../src/cluster/manager/founding.ts") = await load("cluster/manager/founding.js");
-const { SILENCE_MS }: typeof import("../src/cluster/protocol.ts") = await load("cluster/protocol.js");
-const { CLUSTER_KEY, readCluster }: typeof import("../src/cluster/rows.ts") = await load("cluster/rows.js");
-const { batchMessages }: typeof import("../src/api/hosts/messages.ts") = await load("api/hosts/messages.js");
-const { BETWEEN }: typeof import("../src/api/hosts/services.ts") = await load("api/hosts/services.js");
-
 /** The manager's clock and timers. Timers that are due together fire together, as the heartbeats of all followers do. */
 class VirtualTime {
   #nowMs = 0;
-  #due: Map<number, Set<{ run: () => void }>> = new Map();
+  #due = new Map<number, Set<{ run: () => void }>>();
 
   monotonicMs = () => this.#nowMs;
   nowIso = () => new Date(Date.parse(STARTED_AT) + this.#nowMs).toISOString();
@@ -54,10 +49,17 @@ class VirtualTime {
   }
 }
 
+/** CPU time, and what the manager has sent. */
+export interface Use {
+  ms: number;
+  messages: number;
+  bytes: number;
+}
+
 export class SimulatedCluster {
-  #manager;
-  #time;
-  #secret;
+  readonly #manager: Manager;
+  readonly #time: VirtualTime;
+  readonly #secret: Uint8Array;
   /** The worker that gets the labels and the sandboxes. */
   #first = workerRow(FIRST_WORKER);
   #endpoints = ENDPOINTS_PER_HOST;
@@ -72,18 +74,23 @@ export class SimulatedCluster {
   #reached = 0;
 
   /** @param secret of the token that hosts join with */
-  constructor(manager: RealManager, time: VirtualTime, secret: Uint8Array) {
+  constructor(manager: Manager, time: VirtualTime, secret: Uint8Array) {
     this.#manager = manager;
     this.#time = time;
     this.#secret = secret;
   }
 
   /** Returns a cluster with `count` workers, whose copies are current. */
-  static async start(count: number) {
+  static async start(count: number): Promise<SimulatedCluster> {
     const [store, time] = [new RowStore(), new VirtualTime()];
     const log = { debug() {}, info() {}, warn: fail, error: fail };
     const options: ManagerOptions = {
-      ...{ store, clock: time, timers: time, randomBytes, hashSecret: idOf, version: "0.8.0" },
+      store,
+      clock: time,
+      timers: time,
+      randomBytes,
+      hashSecret: idOf,
+      version: "0.8.0",
       log: log as unknown as Logger,
       issue: async (_, node) => ({ certificate: `certificate of ${node}`, fingerprint: idOf(node) }),
       managerSecrets: () => ({ authorityKey: "key of the authority" }),
@@ -108,20 +115,20 @@ export class SimulatedCluster {
   }
 
   /** Returns the CPU time of this process so far, and what the manager has sent. */
-  used() {
+  used(): Use {
     const { user, system } = process.cpuUsage();
     return { ms: (user + system) / 1000, messages: this.#messages, bytes: this.#bytes };
   }
 
   /** Admits a new host, which follows from then on. Its copy is empty, and it is on no network. */
-  async join() {
+  async join(): Promise<void> {
     const host = newHostOf(FIRST_WORKER + this.#followers);
     const { node } = await this.#manager.admit({ ...host, secret: this.#secret, networks: [] });
     await this.#follow(node, { store: "", revision: 0 }, []);
   }
 
   /** Claims an address for a worker, and publishes an endpoint with it. */
-  async createSandbox() {
+  async createSandbox(): Promise<void> {
     const node = this.#first;
     const networkId = networkIdOf(node.number);
     const { ipv4 } = await this.#linkOf(node).claim({ networkId, ipv4: null, ipv6: null });
@@ -130,19 +137,19 @@ export class SimulatedCluster {
   }
 
   /** Changes a worker's label. */
-  async label(rack: string) {
+  async label(rack: string): Promise<void> {
     await this.#manager.updateNode(this.#first.id, { labelsAdd: { rack } });
   }
 
   /** Lets virtual time pass. */
-  async pass(ms: number) {
+  async pass(ms: number): Promise<void> {
     const untilMs = this.#time.monotonicMs() + ms;
     await this.#delivered();
     while (this.#time.step(untilMs)) await this.#delivered();
   }
 
   /** Lets virtual time pass until each follower has had one more batch. */
-  async beat() {
+  async beat(): Promise<void> {
     const untilMs = this.#time.monotonicMs() + SILENCE_MS;
     this.#round++;
     this.#reached = 0;

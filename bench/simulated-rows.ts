@@ -1,14 +1,10 @@
 // The rows of a simulated cluster, and a store in memory for them. Each network has 20 workers, and each worker has 50 endpoints on its
 // network. The rows have the sizes of real ones. Keys and certificates are only texts, because the manager doesn't read them.
 import { createHash } from "node:crypto";
-import type { EndpointRow, NodeRow } from "../src/cluster/rows.ts";
-import type { Change, CommitResult, Entry, Transaction } from "../src/store/store.ts";
-import { load } from "./absent-host.ts";
-
-const { addressKey, endpointKey, networkKey, nodeKey, readNetwork }: typeof import("../src/cluster/rows.ts") =
-  await load("cluster/rows.js");
-const { PROTOCOL_WORDS }: typeof import("../src/cluster/protocol-number.ts") = await load("cluster/protocol-number.js");
-const { Watchers }: typeof import("../src/store/store.ts") = await load("store/store.js");
+import { PROTOCOL_WORDS } from "../src/cluster/protocol-number.ts";
+import { addressKey, type EndpointRow, endpointKey, type NodeRow, networkKey, nodeKey } from "../src/cluster/rows.ts";
+import type { NetworkRecord } from "../src/records/records.ts";
+import { type Change, type CommitResult, type Entry, type Transaction, Watchers } from "../src/store/store.ts";
 
 const HOSTS_PER_NETWORK = 20;
 export const ENDPOINTS_PER_HOST = 50;
@@ -19,7 +15,7 @@ export const STARTED_AT = "2026-01-01T00:00:00.000Z";
 const FIRST_REVISION = 100_000;
 
 /** Returns 64 hexadecimal digits that follow from the text. */
-export const idOf = (text: string | Uint8Array) => createHash("sha256").update(text).digest("hex");
+export const idOf = (text: string | Uint8Array): string => createHash("sha256").update(text).digest("hex");
 
 const dotted = (value: number) => [24, 16, 8, 0].map((shift) => (value >>> shift) & 255).join(".");
 
@@ -33,16 +29,27 @@ export const FIRST_WORKER = 2;
 const networkOf = (number: number) => Math.floor((number - FIRST_WORKER) / HOSTS_PER_NETWORK);
 
 /** Returns the id of the network that a worker is on. */
-export const networkIdOf = (number: number) => idOf(`network ${networkOf(number)}`);
+export const networkIdOf = (number: number): string => idOf(`network ${networkOf(number)}`);
+
+type Facts = Required<
+  Pick<NodeRow, "name" | "addresses" | "vxlanPort" | "clusterPort" | "version" | "attached" | "mtuBytes" | "authority" | "features">
+>;
 
 /** Returns what a host tells the manager when it follows. */
-export const factsOf = (number: number) => ({
-  ...{ name: `host-${number}`, addresses: [dotted(0xac100000 + number)], vxlanPort: 4789, clusterPort: 7946, version: "0.3.0" },
-  ...{ attached: ["172.16.0.0/12"], mtuBytes: 1500, authority: idOf("authority"), features: [...PROTOCOL_WORDS] },
+export const factsOf = (number: number): Facts => ({
+  name: `host-${number}`,
+  addresses: [dotted(0xac100000 + number)],
+  vxlanPort: 4789,
+  clusterPort: 7946,
+  version: "0.3.0",
+  attached: ["172.16.0.0/12"],
+  mtuBytes: 1500,
+  authority: idOf("authority"),
+  features: [...PROTOCOL_WORDS],
 });
 
 /** Returns what a host tells the manager when it joins. */
-export const newHostOf = (number: number) => ({
+export const newHostOf = (number: number): Facts & { publicKey: string; exchangeKey: string } => ({
   ...factsOf(number),
   publicKey: idOf(`public key ${number}`).padEnd(178, "="),
   exchangeKey: idOf(`exchange key ${number}`),
@@ -50,8 +57,13 @@ export const newHostOf = (number: number) => ({
 
 export const workerRow = (number: number): NodeRow => ({
   ...newHostOf(number),
-  ...{ id: idOf(`host ${number}`).slice(0, 32), number, role: "worker", availability: "active", labels: {} },
-  ...{ fingerprints: [idOf(`certificate ${number}`)], joinedAt: STARTED_AT },
+  id: idOf(`host ${number}`).slice(0, 32),
+  number,
+  role: "worker",
+  availability: "active",
+  labels: {},
+  fingerprints: [idOf(`certificate ${number}`)],
+  joinedAt: STARTED_AT,
 });
 
 /** @param n which of the host's endpoints */
@@ -76,13 +88,28 @@ export function endpointRow(node: NodeRow, networkId: string, n: number, ipv4: s
   };
 }
 
-const networkRow = (network: number, id: string) =>
-  readNetwork({
-    ...{ id, name: `network-${network}`, createdAt: STARTED_AT, role: "user", driver: "overlay", scope: "global" },
-    ...{ enableIpv4: true, enableIpv6: false, internal: true, attachable: true, ingress: false, configOnly: false, configFrom: null },
-    ...{ ipamDriver: "default", ipamOptions: {}, options: {}, labels: {}, driverState: { vnis: [FIRST_VNI + network], mtuBytes: 1450 } },
-    ipam: [{ subnet: `${addressIn(network, 0)}/${PREFIX_LENGTH}`, ipRange: null, gateway: addressIn(network, 1), auxAddresses: {} }],
-  });
+const networkRow = (network: number, id: string): NetworkRecord => ({
+  id,
+  name: `network-${network}`,
+  createdAt: STARTED_AT,
+  role: "user",
+  driver: "overlay",
+  scope: "global",
+  cluster: true,
+  enableIpv4: true,
+  enableIpv6: false,
+  internal: true,
+  attachable: true,
+  ingress: false,
+  configOnly: false,
+  configFrom: null,
+  ipamDriver: "default",
+  ipamOptions: {},
+  options: {},
+  labels: {},
+  driverState: { vnis: [FIRST_VNI + network], mtuBytes: 1450 },
+  ipam: [{ subnet: `${addressIn(network, 0)}/${PREFIX_LENGTH}`, ipRange: null, gateway: addressIn(network, 1), auxAddresses: {} }],
+});
 
 /** Yields the rows of the workers, with their networks. */
 export function* rowsOf(workers: NodeRow[]): Generator<[key: string, value: unknown]> {
@@ -103,24 +130,24 @@ export function* rowsOf(workers: NodeRow[]): Generator<[key: string, value: unkn
 /** A store that can be filled without a commit. It shares its values with the manager, so that a million rows are in memory only once. */
 export class RowStore {
   description = "memory";
-  #entries: Map<string, Entry> = new Map();
+  #entries = new Map<string, Entry>();
   #watchers = new Watchers();
   #revision = FIRST_REVISION;
 
   /** Only for a store that no manager has opened yet. */
-  fill(rows: Iterable<[key: string, value: unknown]>) {
+  fill(rows: Iterable<[key: string, value: unknown]>): void {
     for (const [key, value] of rows) this.#entries.set(key, { key, value, revision: this.#revision } as Entry);
   }
 
-  async get(key: string) {
+  async get(key: string): Promise<Entry | null> {
     return this.#entries.get(key) ?? null;
   }
 
-  async list(prefix: string) {
+  async list(prefix: string): Promise<Entry[]> {
     return [...this.#entries.values()].filter(({ key }) => key.startsWith(prefix));
   }
 
-  async survey(prefix: string) {
+  async survey(prefix: string): Promise<{ entries: Entry[]; damaged: never[] }> {
     return { entries: await this.list(prefix), damaged: [] };
   }
 
@@ -135,9 +162,9 @@ export class RowStore {
     return { committed: true, revision };
   }
 
-  watch(prefix: string, listener: (changes: readonly Change[]) => void) {
+  watch(prefix: string, listener: (changes: readonly Change[]) => void): () => void {
     return this.#watchers.add(prefix, listener);
   }
 
-  async close() {}
+  async close(): Promise<void> {}
 }

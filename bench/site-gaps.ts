@@ -1,9 +1,7 @@
-// How long does the tutorial's site pause if a daemon is killed, hangs or is restarted? The site has a domain and allowlists, and its database
-// is on another host (test/support/stock/news-site.ts). systemd has to notice the hang.
-import { importSupport } from "../test/runner/import-support.ts";
-import type { Lab } from "../test/support/hosts.ts";
-
-export type Sites = typeof import("../test/support/stock/news-site.ts");
+// How long does the tutorial's site pause if a daemon is killed, hangs or is restarted? The site has a domain and allowlists, and its
+// database is on another host (test/support/stock/news-site.ts). systemd has to notice the hang.
+import { Lab } from "../test/support/hosts.ts";
+import { NewsSite } from "../test/support/stock/news-site.ts";
 
 const EVENTS = { "kill -9": "kill -KILL $old", hang: "kill -STOP $old", restart: "systemctl restart weft" };
 const PID = "$(cat /var/lib/weft/lock)";
@@ -16,27 +14,22 @@ export const metrics = {
   failures: { title: "failed, of five requests a second", unit: "requests", digits: 0 },
 };
 
-let stage: { lab: Lab; site: ReturnType<Sites["NewsSite"]["start"]> } | null = null;
+const lab = new Lab();
+let started: Promise<NewsSite> | undefined;
 let measured = 0;
 
-async function prepare() {
-  const [hosts, sites] = await importSupport("hosts.ts", "stock/news-site.ts");
-  const lab = new (hosts as typeof import("../test/support/hosts.ts")).Lab();
-  return { lab, site: (sites as Sites).NewsSite.start(lab) };
-}
-
-export async function measure(subject: string, { rounds }: { rounds: number }) {
+export async function measure(subject: string, { rounds }: { rounds: number }): Promise<Record<keyof typeof metrics, number>> {
   const [event, name] = subject.split(" on ") as [keyof typeof EVENTS, "a" | "b"];
   let isOver = true;
-  stage ??= await prepare();
+  started ??= NewsSite.start(lab);
   try {
-    const site = await stage.site;
+    const site = await started;
     const sh = (script: string) => site[name].system.must("sh", "-ec", script);
     await sh(`until [ $(ps -o etimes= -p ${PID}) -ge ${CRASHES_APART_S} ]; do sleep 1; done`);
     const { gapMs, failures } = await site.during(() => sh(`old=${PID}; ${EVENTS[event]}; while [ "${PID}" = $old ]; do sleep 0.2; done`));
     isOver = ++measured === rounds * subjects.length;
     return { gapS: gapMs / 1000, failures };
   } finally {
-    if (isOver) await stage.lab.dispose();
+    if (isOver) await lab.dispose();
   }
 }

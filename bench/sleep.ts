@@ -2,11 +2,12 @@
 // millisecond, so the wait is Weft's. Each client sends one datagram and never repeats it, so every loss shows.
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 import { SENDER } from "./child.ts";
 import { processSeconds } from "./cpu.ts";
-import { createSandbox, each, makeFleet, namesOf } from "./fleet.ts";
+import { createSandbox, each, type Fleet, makeFleet, namesOf } from "./fleet.ts";
+import { median, p99 } from "./statistics.ts";
 import { weft } from "./topology.ts";
 
 export const subjects = ["stop", "pause"];
@@ -25,8 +26,6 @@ const CALM_MS = 5000;
 const CHANGED_MS = 60_000;
 const IDLE_MS = 20_000;
 
-export type Fleet = Awaited<ReturnType<typeof makeFleet>>;
-
 export type Sleepers = Fleet & { caller: string; vips: string[] };
 
 let sleepers: Sleepers | undefined;
@@ -36,12 +35,11 @@ async function prepare(): Promise<Sleepers> {
   const vips: string[] = [];
   await each(SERVICES, 2, async (name) => {
     const { service } = await fleet.client.call("service", "Create", { name, networks: [{ network: "bench-0" }] });
-    vips.push(service.networks[0].ipv4);
+    vips.push(service!.networks[0]!.ipv4);
     // The server ends with its input.
     await weft("fleet-sleep", ["run", "-d", "-i", "--service", name, "--", SENDER, "echo", "0.0.0.0", PORT]);
   });
-  const { sandbox } = await createSandbox(fleet.client, "caller-0");
-  return { ...fleet, caller: sandbox.namespacePath, vips };
+  return { ...fleet, caller: await createSandbox(fleet.client, "caller-0"), vips };
 }
 
 async function idlePercent({ daemon }: Fleet) {
@@ -56,13 +54,13 @@ async function change({ client }: Fleet, change: object, state: string) {
   for (const service of SERVICES) await client.call("service", "Update", { service, ...change });
   const isDone = async () => {
     const { services } = await client.call("service", "List", { brief: true });
-    return services.every((one: { members: { state: string }[] }) => one.members[0]?.state === state);
+    return services.every((one) => one.members[0]?.state === state);
   };
   for (const deadline = Date.now() + CHANGED_MS; !(await isDone()); await wait(500))
     if (Date.now() > deadline) throw new StepError(`not all members are ${state} after ${CHANGED_MS / 1000} s`);
 }
 
-export async function measure(mode: string) {
+export async function measure(mode: string): Promise<Record<keyof typeof metrics, number>> {
   sleepers ??= await prepare();
   await change(sleepers, { noSleep: true }, "serving");
   const awakePercent = await idlePercent(sleepers);
@@ -73,6 +71,5 @@ export async function measure(mode: string) {
   const asleepPercent = await idlePercent(sleepers);
   const argv = [process.execPath, join(ROOT, "bench/first-answers.ts"), PORT, ...sleepers.vips];
   const times: number[] = JSON.parse(await run(inNamespace(sleepers.caller, argv)));
-  const at = (share: number) => times.toSorted((a, b) => a - b)[Math.floor(share * times.length)] ?? Number.NaN;
-  return { wakeMs: at(0.5), wakeP99Ms: at(0.99), lost: SERVICES.length - times.length, asleepPercent, awakePercent };
+  return { wakeMs: median(times), wakeP99Ms: p99(times), lost: SERVICES.length - times.length, asleepPercent, awakePercent };
 }

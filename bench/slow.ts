@@ -3,8 +3,9 @@
 // question: all of these seem to have been silent. serf's agents stand still at the same times.
 import { setTimeout as wait } from "node:timers/promises";
 import { onPath } from "../scripts/on-path.mjs";
-import { members, now, PLACES, resize } from "./cluster-hosts.ts";
+import { members, PLACES, resize } from "./cluster-hosts.ts";
 import { serfs } from "./serf.ts";
+import { now } from "./time.ts";
 
 export const subjects = ["10 hosts", ...(onPath("serf") ? ["serf, 10 hosts"] : [])];
 

@@ -1,6 +1,5 @@
 // How long does a daemon need to forward again for 500 sandboxes in its store? The time is from the start of the process until it reports
 // that it serves. The TAPs exist already, as after a crash or an upgrade.
-
 import { createSandbox, each, makeFleet, namesOf, POOL, startIn } from "./fleet.ts";
 import { lab } from "./topology.ts";
 
@@ -26,7 +25,7 @@ async function prepare() {
   prepared = true;
 }
 
-export async function measure() {
+export async function measure(): Promise<Record<keyof typeof metrics, number>> {
   if (!prepared) await prepare();
   const started = performance.now();
   const daemon = await startIn(HOST);

@@ -1,15 +1,14 @@
 // The path of an encrypted network where UDP is blocked, for the benchmarks `encrypted` and `links`. Only hosts of a cluster have it.
-import { inNamespace } from "../scripts/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { run } from "../scripts/steps.mjs";
-import type { Subject } from "./topology.ts";
-import { lab, namespace, startDaemon, twoHosts, weft } from "./topology.ts";
+import { lab, namespace, type Subject, startDaemon, twoHosts, weft } from "./topology.ts";
 
 const BLOCK_UDP =
   "add table inet block; add chain inet block in { type filter hook input priority 0; }; add rule inet block in meta l4proto udp drop";
 
 /** Makes both hosts drop all UDP. */
-export async function blockUdp(prefix: string) {
-  for (const side of ["a", "b"]) await run(inNamespace(lab.namespacePath(prefix + side), ["nft", BLOCK_UDP]));
+export async function blockUdp(prefix: string): Promise<void> {
+  for (const side of ["a", "b"]) await lab.run(prefix + side, ["nft", BLOCK_UDP]);
 }
 
 export async function tcpFallbackPair(prefix: string, net: string, createHosts: typeof twoHosts = twoHosts): Promise<Subject> {

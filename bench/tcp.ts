@@ -4,6 +4,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { StepError } from "../scripts/steps.mjs";
 import { ask, serve } from "./child.ts";
 import { machineSeconds, processSeconds } from "./cpu.ts";
+import { sum } from "./statistics.ts";
 import type { Subject } from "./topology.ts";
 
 export const subjects = [
@@ -24,12 +25,25 @@ export const metrics = {
  */
 const WRITE_BYTES = 128 * 1024 + 200;
 
-/** @param more of iperf3 */
-export async function throughput(subject: Subject, streams: number, seconds: number, more: string[] = []) {
+interface IperfResult {
+  error?: string;
+  end: { sum_received: { bytes: number; bits_per_second: number } };
+}
+
+export interface Throughput {
+  gbps: number;
+  machineSecondsPerGb: number;
+  daemonSecondsPerGb: number;
+  /** The same for each daemon. */
+  eachSecondsPerGb: number[];
+}
+
+/** @param more arguments for iperf3 */
+export async function throughput(subject: Subject, streams: number, seconds: number, more: string[] = []): Promise<Throughput> {
   const server = await serve(subject.server, ["iperf3", "-s", "-1", "--forceflush"], /Server listening/);
   try {
     const [machine, daemons] = [machineSeconds(), subject.daemons.map(processSeconds)];
-    const result = await ask(subject.client, [
+    const result = await ask<IperfResult>(subject.client, [
       ...["iperf3", "-c", subject.address, "-J", "--connect-timeout", "3000"],
       ...["-t", String(Math.ceil(seconds)), "-P", String(streams), "-l", String(WRITE_BYTES), ...more],
     ]);
@@ -39,7 +53,7 @@ export async function throughput(subject: Subject, streams: number, seconds: num
     return {
       gbps: result.end.sum_received.bits_per_second / 1e9,
       machineSecondsPerGb: (machineSeconds() - machine) / gigabytes,
-      daemonSecondsPerGb: eachSecondsPerGb.reduce((sum, one) => sum + one, 0),
+      daemonSecondsPerGb: sum(eachSecondsPerGb),
       eachSecondsPerGb,
     };
   } finally {
@@ -47,7 +61,7 @@ export async function throughput(subject: Subject, streams: number, seconds: num
   }
 }
 
-export async function measure(subject: Subject, options: { seconds: number }) {
+export async function measure(subject: Subject, options: { seconds: number }): Promise<Record<string, number>> {
   const one = await throughput(subject, 1, options.seconds);
   await wait(200);
   const four = await throughput(subject, 4, options.seconds);

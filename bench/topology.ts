@@ -9,7 +9,8 @@
 // exists a second time without offloads. It then works on packets of the MTU's size, as with a NIC that can't offload tunnels.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { inNamespace, Lab } from "../scripts/lab.ts";
+import { Lab } from "../scripts/lab/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 import { balancerSubjects } from "./balancers.ts";
 import { relaySubject } from "./relay.ts";
@@ -42,20 +43,22 @@ const OFFLOADS = ["tso", "gso", "gro", "tx", "rx", "sg", "tx-udp-segmentation"];
 
 export const lab = new Lab("weft-bench");
 
-/** Runs a program in a namespace until it ends. */
-export const at = (short: string, argv: string[]) => run(inNamespace(lab.namespacePath(short), argv));
+export const at: Lab["run"] = lab.run.bind(lab);
+export const ip: Lab["ip"] = lab.ip.bind(lab);
 
-/** Runs several `ip` commands in one process, in a namespace. */
-export const ip = (short: string, lines: string[]) =>
-  run(inNamespace(lab.namespacePath(short), ["ip", "-batch", "-"]), { input: `${lines.join("\n")}\n` });
-
-export async function namespace(short: string) {
-  await run(["ip", "netns", "add", `${lab.name}-${short}`]);
+const SYSCTLS = {
   // Without IPv6, interfaces send no router solicitations and listener reports, which would disturb measurements of idle subjects.
-  await at(short, ["sysctl", "-qw", "net.ipv6.conf.all.disable_ipv6=1", "net.ipv6.conf.default.disable_ipv6=1"]);
+  "net/ipv6/conf/all/disable_ipv6": "1",
+  "net/ipv6/conf/default/disable_ipv6": "1",
   // With br_netfilter, bridged frames would pass through the host's firewall, which costs the kernel a tenth of its rate.
-  await at(short, ["sysctl", "-eqw", ...["ip", "ip6", "arp"].map((family) => `net.bridge.bridge-nf-call-${family}tables=0`)]);
-  await ip(short, ["link set lo up"]);
+  "net/bridge/bridge-nf-call-iptables": "0",
+  "net/bridge/bridge-nf-call-ip6tables": "0",
+  "net/bridge/bridge-nf-call-arptables": "0",
+};
+
+/** Creates a namespace in the lab. */
+export async function namespace(short: string): Promise<void> {
+  await lab.addNamespace(short, SYSCTLS);
   await useCubic(short);
 }
 
@@ -89,14 +92,15 @@ async function allowCubic(short: string) {
 }
 
 /** Creates a veth between two namespaces. */
-export const veth = (a: string, aName: string, b: string, bName: string) =>
-  run(["ip", "link", "add", aName, "netns", `${lab.name}-${a}`, "type", "veth", "peer", "name", bName, "netns", `${lab.name}-${b}`]);
+export async function veth(a: string, aName: string, b: string, bName: string): Promise<void> {
+  await ip(a, [`link add name ${aName} type veth peer name ${bName} netns ${lab.namespaceName(b)}`]);
+}
 
 /**
  * Creates two connected hosts: `<prefix>a` at .1 and `<prefix>b` at .2 of `net`.
  * @param net "10.210.0"
  */
-export async function twoHosts(prefix: string, net: string) {
+export async function twoHosts(prefix: string, net: string): Promise<void> {
   const [a, b] = [`${prefix}a`, `${prefix}b`];
   await namespace(a);
   await namespace(b);
@@ -160,21 +164,21 @@ export async function kernelBridge(): Promise<Subject> {
 }
 
 /** The checkouts of hosts that run another build. */
-const checkouts: Map<string, string> = new Map();
+const checkouts = new Map<string, string>();
 
 const programOf = (host: string) => join(checkouts.get(host) ?? ROOT, "bin/weft");
 
 /** Runs the CLI against a host's daemon. */
-export const weft = (host: string, argv: string[]) => run([programOf(host), "--socket", socketOf(host), ...argv]);
+export const weft = (host: string, argv: string[]): Promise<string> => run([programOf(host), "--socket", socketOf(host), ...argv]);
 
-export const socketOf = (host: string) => join(lab.folder, host, "weft.sock");
+export const socketOf = (host: string): string => join(lab.folder, host, "weft.sock");
 
 /**
  * Starts a daemon, and waits until it is ready.
  * @param underlay its address, null: none
  * @param more flags
  */
-export async function startDaemon(host: string, underlay: string | null, more: string[] = []) {
+export async function startDaemon(host: string, underlay: string | null, more: string[] = []): Promise<number> {
   const folder = join(lab.folder, host);
   mkdirSync(folder, { recursive: true });
   const log = join(folder, "daemon.log");
@@ -189,6 +193,17 @@ export async function startDaemon(host: string, underlay: string | null, more: s
     throw new StepError(`the daemon of ${host} does not serve: ${(error as Error).message}`, readFileSync(log, "utf8"));
   }
   return pid;
+}
+
+/** Starts the daemons of `twoHosts`, with the first as the manager of their cluster. Returns their pids. */
+export async function startCluster(prefix: string, net: string): Promise<number[]> {
+  const manager = `${prefix}a`;
+  const worker = `${prefix}b`;
+  const daemons = [await startDaemon(manager, `${net}.1`), await startDaemon(worker, `${net}.2`)];
+  await weft(manager, ["cluster", "init"]);
+  const token = (await weft(manager, ["cluster", "token", "worker", "-q"])).trim();
+  await weft(worker, ["cluster", "join", "--token", token, `${net}.1`]);
+  return daemons;
 }
 
 /** @param encrypted adds an encrypted network between the same daemons */
@@ -333,12 +348,12 @@ async function published(): Promise<Subject[]> {
     ["wp", "wpo"],
     ["np", "npo"],
     ["kp", "kpo"],
-  ]) {
-    await namespace(host as string);
-    await namespace(out as string);
-    await veth(host as string, "outside", out as string, "eth0");
-    await ip(host as string, ["address add 10.217.0.1/24 dev outside", "link set outside up"]);
-    await ip(out as string, ["address add 10.217.0.2/24 dev eth0", "link set eth0 up"]);
+  ] as const) {
+    await namespace(host);
+    await namespace(out);
+    await veth(host, "outside", out, "eth0");
+    await ip(host, ["address add 10.217.0.1/24 dev outside", "link set outside up"]);
+    await ip(out, ["address add 10.217.0.2/24 dev eth0", "link set eth0 up"]);
   }
   const daemons = [await publisher("wp", ENGINE), await publisher("np", [])];
 
@@ -346,7 +361,7 @@ async function published(): Promise<Subject[]> {
   await kernelContainer("kp", "kp1", "10.218.0.2", 1500);
   await ip("kp1", ["route add default via 10.218.0.1"]);
   const rules = await at("wp", ["nft", "list", "table", "inet", "weft"]);
-  await run(inNamespace(lab.namespacePath("kp"), ["nft", "-f", "-"]), { input: rules });
+  await lab.run("kp", ["nft", "-f", "-"], { input: rules });
   await at("kp", ["sysctl", "-qw", "net.ipv4.ip_forward=1"]);
   const path = lab.namespacePath.bind(lab);
   const each = [

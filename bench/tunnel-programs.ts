@@ -18,7 +18,7 @@ const BUILT = [
 ];
 
 /** Returns the program's path, or null if there is none. */
-export function find(program: string) {
+export function find(program: string): string | null {
   const folders = [FOLDER, ...(process.env.PATH ?? "").split(delimiter)];
   const paths = folders.map((folder) => join(folder, program));
   return paths.find((path) => isExecutable(path)) ?? null;
@@ -34,10 +34,10 @@ function isExecutable(path: string) {
 }
 
 /** Returns the path of a program found by `find`. */
-export const pathOf = (program: string) => find(program) ?? program;
+export const pathOf = (program: string): string => find(program) ?? program;
 
 /** Builds the missing programs. */
-export async function buildPrograms(only?: string) {
+export async function buildPrograms(only?: string): Promise<void> {
   if (!hasGo()) return;
   for (const { program, module, folder, binary } of BUILT) {
     if (existsSync(join(FOLDER, program)) || program !== (only ?? program)) continue;
@@ -76,7 +76,7 @@ async function unpackWg() {
 }
 
 /** Returns the program's version: the module's for programs built by Go, otherwise what the program prints. */
-export async function versionOf(program: string) {
+export async function versionOf(program: string): Promise<string> {
   const path = pathOf(program);
   if (path.startsWith(FOLDER)) {
     const facts = await run(["go", "version", "-m", path]).catch(() => "");

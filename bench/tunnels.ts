@@ -4,10 +4,10 @@
 //   client, tunnel device ── daemon ══ underlay veth, MTU 1500 ══ daemon ── tunnel device, server
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as wait } from "node:timers/promises";
-import type { Lab } from "../scripts/lab.ts";
-import { inNamespace } from "../scripts/lab.ts";
-import { run, StepError } from "../scripts/steps.mjs";
+import type { Lab } from "../scripts/lab/lab.ts";
+import { inNamespace } from "../scripts/lab/netns.ts";
+import { run } from "../scripts/steps.mjs";
+import { soon } from "./time.ts";
 import type { Subject } from "./topology.ts";
 import { buildPrograms, find, pathOf, versionOf } from "./tunnel-programs.ts";
 
@@ -23,15 +23,7 @@ const DEVICE_MS = 10_000;
 const GREETING_MS = 20_000;
 
 /** Waits until a program has created its interface. */
-export async function deviceAppears(lab: Ground["lab"], short: string, device: string) {
-  for (const until = Date.now() + DEVICE_MS; ; await wait(50)) {
-    try {
-      return await run(inNamespace(lab.namespacePath(short), ["ip", "link", "show", "dev", device]));
-    } catch (error) {
-      if (Date.now() > until) throw new StepError(`${device} did not appear in ${short}`, error instanceof StepError ? error.output : "");
-    }
-  }
-}
+const deviceAppears = (lab: Lab, short: string, device: string) => soon(() => lab.ip(short, [`link show dev ${device}`]), DEVICE_MS);
 
 /** Reports whether the device that leads to the address has TSO. Without it, a tunnel is several times slower. */
 async function hasOffloads({ at }: Ground, short: string, address: string) {
@@ -67,7 +59,7 @@ const TUNNELS: Record<
       );
       const pids = [];
       for (const [i, { short, file }] of hosts.entries()) {
-        const other = hosts[1 - i] as (typeof hosts)[0];
+        const other = hosts[1 - i]!;
         // The name also becomes that of a socket, which all namespaces share.
         const device = `weft-${short}`;
         const env = { WG_I_PREFER_BUGGY_USERSPACE_TO_POLISHED_KMOD: "1" };
@@ -163,7 +155,8 @@ const TUNNELS: Record<
           `pki: { ca: ${join(authority, "ca.crt")}, cert: ${join(folder, "host.crt")}, key: ${join(folder, "host.key")} }`,
           `static_host_map: { "${inner}.${2 - i}": ["${net}.${2 - i}:4242"] }`,
           i === 0 ? "lighthouse: { am_lighthouse: true }" : `lighthouse: { am_lighthouse: false, hosts: ["${inner}.1"] }`,
-          // The offloads are off by default, and need version 1.12. The buffers are those of nebula's example, and the MTU fills the link's.
+          // The offloads are off by default, and need version 1.12. The buffers are those of nebula's example, and the MTU fills the
+          // link's.
           `listen: { host: ${net}.${i + 1}, port: 4242, udp_offloads: true, read_buffer: 3412512, write_buffer: 3412512 }`,
           "tun: { dev: neb0, mtu: 1440, use_offloads: true }",
           "firewall: { outbound: [{ port: any, proto: any, host: any }], inbound: [{ port: any, proto: any, host: any }] }",
@@ -178,18 +171,12 @@ const TUNNELS: Record<
 };
 
 /** Reports whether a ping crosses the tunnel. Some tunnels take time for their handshake. */
-async function answers({ client, address }: Subject) {
-  for (const until = Date.now() + GREETING_MS; Date.now() < until; await wait(200)) {
-    const ping = run(inNamespace(client, ["ping", "-q", "-c", "1", "-W", "1", address]));
-    if (
-      await ping.then(
-        () => true,
-        () => false,
-      )
-    )
-      return true;
-  }
-  return false;
+function answers({ client, address }: Subject): Promise<boolean> {
+  const ping = () => run(inNamespace(client, ["ping", "-q", "-c", "1", "-W", "1", address]));
+  return soon(ping, GREETING_MS).then(
+    () => true,
+    () => false,
+  );
 }
 
 /**

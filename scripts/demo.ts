@@ -1,5 +1,5 @@
-// `npm run demo`: builds Weft, shows a cluster of three hosts, and cleans up. Where this machine allows it, the hosts are network namespaces
-// with the Linux daemon (demo/linux.ts). Anywhere else they are portable daemons (demo/portable.ts).
+// `npm run demo`: builds Weft, shows a cluster of three hosts, and cleans up. Where this machine allows it, the hosts are network
+// namespaces with the Linux daemon (demo/linux.ts). Anywhere else they are portable daemons (demo/portable.ts).
 import { parseArgs } from "node:util";
 import { buildLinuxDemo, buildPortable, whyNoLinuxDemo } from "./build.ts";
 import { cleanLinuxDemo, runLinuxDemo } from "./demo/linux.ts";

@@ -8,7 +8,8 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "./build.ts";
-import { inNamespace, Lab } from "./lab.ts";
+import { Lab } from "./lab/lab.ts";
+import { inNamespace } from "./lab/netns.ts";
 import { withNamespaces } from "./namespaces.ts";
 import { DEMO_PACKAGES, setup } from "./setup.ts";
 import { dim, ROOT, report, run, StepError, step } from "./steps.mjs";
@@ -20,8 +21,7 @@ const host = lab.namespacePath("host");
 const weft = join(ROOT, "bin/weft");
 
 async function startDaemon() {
-  await run(["ip", "netns", "add", `${lab.name}-host`]);
-  await run(["ip", "-n", `${lab.name}-host`, "link", "set", "lo", "up"]);
+  await lab.addNamespace("host");
   lab.start(host, [weft, "daemon", "--socket", socket, "--state-dir", join(lab.folder, "state")], { log });
   try {
     await run([weft, "--socket", socket, "status", "--wait", "30s"]);
@@ -32,7 +32,7 @@ async function startDaemon() {
 
 /** Runs a program on this terminal, and returns its exit code. */
 async function inHost(argv: string[]) {
-  const [program = "", ...rest] = inNamespace(host, argv);
+  const [program, ...rest] = inNamespace(host, argv);
   const env = { ...process.env, PATH: `${join(ROOT, "bin")}:${process.env.PATH}`, WEFT_SOCKET: socket };
   const child = spawn(program, rest, { stdio: "inherit", env });
   const [code] = await once(child, "exit");
@@ -40,19 +40,15 @@ async function inHost(argv: string[]) {
 }
 
 const command = process.argv.slice(2);
-let claimed = false;
 let code = 1;
 try {
   await withNamespaces(() => setup({ packages: DEMO_PACKAGES }).then(() => build()));
-  await lab.claim();
-  claimed = true;
+  lab.claim();
   await step("daemon", startDaemon);
   if (command.length === 0) console.log(`\nThis shell is on the host. The daemon logs to ${log}. ${dim("exit removes everything")}\n`);
   code = await inHost(command.length === 0 ? [process.env.SHELL || "/bin/sh"] : command);
 } catch (error) {
-  // This step failed because the signal handler is cleaning up and ending the process.
-  if (lab.interrupted) await new Promise(() => {});
   report(error);
 }
-if (claimed) await lab.tearDown();
+await lab.tearDown();
 process.exit(code);

@@ -5,30 +5,35 @@
 // A batch is 32 datagrams with one key, as of a segmented super-frame. The result is the best of many short rounds, so that other
 // programs change it little. Gbit/s are of payload.
 import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
-import { join } from "node:path";
+import { ENGINE_RELEASE_PATH } from "../../src/base/paths.ts";
+import { createMemory, instantiateEngine } from "../../src/datapath/module.ts";
+import { native as addon } from "../../src/ports/native.ts";
+import * as aead from "../../wasm/shared/aead.ts";
+import * as layout from "../../wasm/shared/layout.ts";
 
-const ROOT = join(import.meta.dirname, "../..");
-const shared = (name) => import(join(ROOT, "build/dist/wasm/shared", `${name}.js`));
-const aead = await shared("aead");
-const layout = await shared("layout");
+interface Cipher {
+  setKey(algorithm: number, key: Uint8Array): void;
+  /** Returns how many operations have failed. */
+  run(at: number, count: number): number;
+}
+
 const BATCH = 32;
 const TURNS = 200;
 const only = process.argv[2];
 
-const memory = new WebAssembly.Memory({ initial: layout.MEMORY_PAGES, maximum: layout.MEMORY_PAGES });
+const memory = createMemory();
 const bytes = new Uint8Array(memory.buffer);
 const view = new DataView(memory.buffer);
 
-function native() {
-  const cipher = new (createRequire(import.meta.url)(join(ROOT, "build/weft.node")).Aead)();
+function native(): Cipher {
+  const cipher = new (addon().Aead)();
   cipher.attach(bytes);
-  return { setKey: (algorithm, key) => cipher.setKey(1, algorithm, key), run: cipher.run };
+  return { setKey: (algorithm, key) => cipher.setKey(1, algorithm, key), run: (at, count) => cipher.run(at, count) };
 }
 
-function wasm() {
-  const module = new WebAssembly.Module(readFileSync(process.env.WEFT_ENGINE ?? join(ROOT, "build/wasm/engine.release.wasm")));
-  const engine = new WebAssembly.Instance(module, { env: { memory } }).exports;
+function wasm(): Cipher {
+  const module = new WebAssembly.Module(readFileSync(process.env.WEFT_ENGINE ?? ENGINE_RELEASE_PATH));
+  const engine = instantiateEngine(module, memory);
   engine.reset(1024);
   return {
     setKey: (algorithm, key) => {
@@ -40,7 +45,7 @@ function wasm() {
 }
 
 /** BATCH operations for datagrams that are adjacent in memory. */
-function write(kind, length) {
+function write(kind: number, length: number): void {
   for (let i = 0; i < BATCH; i++) {
     const at = layout.SEAL_OPS + i * aead.AEAD_OP_LENGTH;
     bytes.fill(0, at, at + aead.AEAD_OP_LENGTH);
@@ -54,7 +59,7 @@ function write(kind, length) {
   }
 }
 
-function best(work, perTurn) {
+function best(work: () => void, perTurn: number): number {
   let ns = Number.POSITIVE_INFINITY;
   for (let turn = 0; turn < TURNS; turn++) {
     const started = process.hrtime.bigint();
@@ -65,14 +70,11 @@ function best(work, perTurn) {
 }
 
 const rows = [];
-for (const [name, open] of [
-  ["native", native],
-  ["wasm", wasm],
-]) {
+for (const [name, open] of Object.entries({ native, wasm })) {
   if (only !== undefined && only !== name) continue;
   const cipher = open();
   for (const algorithm of [1, 2, 3]) {
-    cipher.setKey(algorithm, new Uint8Array(aead.AEAD_KEY_BYTES[algorithm] + aead.AEAD_SALT_BYTES).fill(7));
+    cipher.setKey(algorithm, new Uint8Array(aead.AEAD_KEY_BYTES[algorithm]! + aead.AEAD_SALT_BYTES).fill(7));
     for (const length of [64, 1400, 9000]) {
       const perTurn = Math.max(1, Math.round(60_000 / length / (name === "wasm" ? 4 : 1)));
       write(aead.AEAD_SEAL, length);
@@ -87,7 +89,7 @@ for (const [name, open] of [
         for (let i = 0; i < BATCH; i++) bytes[layout.SEAL_OPS + i * aead.AEAD_OP_LENGTH] = aead.AEAD_SEAL;
         cipher.run(layout.SEAL_OPS, BATCH);
       }, perTurn);
-      const gbits = (ns) => +((length * 8) / ns).toFixed(2);
+      const gbits = (ns: number) => +((length * 8) / ns).toFixed(2);
       rows.push({
         cipher: name,
         algorithm: aead.AEAD_ALGORITHM_NAMES[algorithm],

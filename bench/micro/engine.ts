@@ -2,20 +2,50 @@
 //
 // Each row is a batch that the engine gets again and again. The time is per packet of the batch, for TSO and GRO also per segment. The
 // time to restore the batch's headers between rounds is measured separately and subtracted.
-import { abi, counters, engine, time } from "./rig.ts";
+import { abi, counters, engine, type Rig, time } from "./rig.ts";
 
-const rows = [];
+export interface Row {
+  name: string;
+  packets: number;
+  "ns/packet": number;
+  "ns/segment": number | "";
+  descriptors: number | "";
+}
 
-function checksum(bytes, sum) {
+interface Frame {
+  to: number;
+  protocol: number;
+  payload: number;
+  sequence?: number;
+  identification?: number;
+  flags?: number;
+  sourcePort?: number;
+  from?: number;
+  partial?: boolean;
+}
+
+const rows: Row[] = [];
+
+function checksum(bytes: Uint8Array, sum: number): number {
   for (let i = 0; i < bytes.length; i += 2) {
-    sum += (bytes[i] << 8) | (i + 1 < bytes.length ? bytes[i + 1] : 0);
+    sum += (bytes[i]! << 8) | (bytes[i + 1] ?? 0);
     sum = (sum & 0xffff) + (sum >>> 16);
   }
   return sum;
 }
 
 /** An Ethernet/IPv4 frame to 02:00:00:00:xx:xx (the last two bytes of `to`). Its checksums are correct unless `partial`. */
-function frame({ to, protocol, payload, sequence = 1, identification = 1, flags = 0x10, sourcePort = 40000, from = 2, partial = false }) {
+function frame({
+  to,
+  protocol,
+  payload,
+  sequence = 1,
+  identification = 1,
+  flags = 0x10,
+  sourcePort = 40000,
+  from = 2,
+  partial = false,
+}: Frame): Uint8Array {
   const l4 = 34;
   const headers = protocol === 6 ? l4 + 32 : l4 + 8;
   const bytes = new Uint8Array(headers + payload);
@@ -63,7 +93,7 @@ function vnet(gsoType = 0, gsoSize = 0, protocol = 6) {
 const plain = vnet(-1);
 
 /** Measures `rig`'s batch, which has this many packets and, for TSO and GRO, segments. */
-function measure(name, rig, packets, segments = 0) {
+function measure(name: string, rig: Rig, packets: number, segments = 0): void {
   const received = rig.counter(counters.COUNTER_RX);
   const descriptors = rig.run();
   const perBatch = rig.counter(counters.COUNTER_RX) - received;
@@ -84,7 +114,7 @@ function measure(name, rig, packets, segments = 0) {
   });
 }
 
-const repeat = (count, make) => {
+const repeat = (count: number, make: (i: number) => void): void => {
   for (let i = 0; i < count; i++) make(i);
 };
 
@@ -105,7 +135,7 @@ for (const rules of [0, 10, 1000]) {
   for (const [what, protocol, payload, flags] of [
     ["bridge 64 B, 64 flows", 17, 22, 0],
     ["first packet of a connection", 6, 0, 2],
-  ]) {
+  ] as const) {
     if (rules === 0 && protocol === 17) continue; // the first row
     const rig = await engine();
     if (rules > 0) rig.limit(rules);

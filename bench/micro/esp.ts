@@ -7,20 +7,22 @@
 //
 // Each figure is the best of many rounds, so that other programs change it little, in microseconds for 64 KB. "marks" are those of
 // wasm/esp/marks.ts: without them, both hosts sum all bytes.
-import { createRequire } from "node:module";
-import { join } from "node:path";
-import { abi, engine, layout } from "./rig.ts";
+import { native } from "../../src/ports/native.ts";
+import { abi, engine, layout, type Rig } from "./rig.ts";
 
-const ROOT = join(import.meta.dirname, "../..");
 const TURNS = Number(process.env.TURNS ?? 3000);
 /** SIZE is the payload of a segment in a network with an MTU of 1408 bytes. */
 const [FRAMES, SIZE, PAYLOAD, HEADERS] = [8, 1356, 48 * 1356, 66];
 const [ESP, TAP, VTEP, DOMAIN, OUT, IN] = [9, 2, 1, 1, 1, 2];
-const { Aead } = createRequire(import.meta.url)(join(ROOT, "build/weft.node"));
+const { Aead } = native();
+const STEPS = ["cut", "seal", "copy", "open", "merge"] as const;
+
+type Host = Awaited<ReturnType<typeof host>>;
 
 /**
  * A host with an association in each direction.
- * @param other SPIs
+ * @param own its SPI
+ * @param other that of its peer
  */
 async function host(own: number, other: number, marks: number) {
   const rig = await engine({ mtu: 1408 });
@@ -34,7 +36,7 @@ async function host(own: number, other: number, marks: number) {
   for (const [sa, spi, flags] of [
     [OUT, own, abi.SA_FLAG_OUTBOUND | abi.SA_FLAG_ESN | marks],
     [IN, other, abi.SA_FLAG_ESN | marks],
-  ]) {
+  ] as const) {
     for (const at of [0, 8]) view.setBigUint64(layout.ARGUMENTS + at, 2n ** 53n - 1n);
     if (exports.saSet(sa, spi, flags | (16 << 16), VTEP | (ESP << 16), 4500, 0, 0) !== 0) throw new Error("an association was refused");
   }
@@ -67,7 +69,7 @@ const vnet = new Uint8Array(10);
 vnet.set([1, 1, HEADERS, 0, SIZE & 255, SIZE >> 8, 34, 0, 16, 0]);
 
 /** Copies what `from` sends into the receive ring of `to`. Returns the new number of descriptors there. */
-function carry(from, to, filled, count) {
+function carry(from: Rig, to: Rig, filled: number, count: number): number {
   for (let i = 0; i < filled; i++) {
     const at = layout.TX_RING + i * abi.TX_DESCRIPTOR_LENGTH;
     const first = layout.IOVECS + from.view.getUint32(at + abi.TX_IOVEC, true) * abi.IOVEC_LENGTH;
@@ -91,16 +93,16 @@ function carry(from, to, filled, count) {
 }
 
 const rows = [];
-for (const marks of [0, abi.SA_FLAG_MARKS ?? 0]) {
+for (const marks of [0, abi.SA_FLAG_MARKS]) {
   const [a, b] = [await host(1000, 2000, marks), await host(2000, 1000, marks)];
   // The MAC of host b's sandbox is behind the VTEP on host a.
   a.rig.exports.fdbSet(DOMAIN, 0x0200, 3, 0, VTEP);
   const best = { cut: Infinity, seal: Infinity, copy: Infinity, open: Infinity, merge: Infinity };
   const now = () => Number(process.hrtime.bigint());
   /** Sends the frames of `from`, and returns how long each step took. */
-  const round = (from, to) => {
+  const round = (from: Host, to: Host) => {
     const took = { cut: 0, seal: 0, copy: 0, open: 0, merge: 0 };
-    const step = (name, work) => {
+    const step = (name: (typeof STEPS)[number], work: () => number): number => {
       const started = now();
       const result = work();
       took[name] += now() - started;
@@ -133,7 +135,7 @@ for (const marks of [0, abi.SA_FLAG_MARKS ?? 0]) {
   for (let turn = 0; turn < TURNS; turn++) {
     const { took, filled } = round(a, b);
     merged = filled;
-    for (const name of Object.keys(best)) best[name] = Math.min(best[name], took[name]);
+    for (const name of STEPS) best[name] = Math.min(best[name], took[name]);
   }
   if (a.rig.drops() + b.rig.drops() !== 0) throw new Error(`dropped: ${a.rig.drops()} on host a, ${b.rig.drops()} on host b`);
   const figures = Object.entries(best).map(([name, ns]) => [name, +(ns / 1000 / FRAMES).toFixed(2)]);

@@ -2,17 +2,20 @@
 // benchmarks measure only the graph. A system call takes ten to twenty times as long.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import type { EngineExports } from "../../src/datapath/engine.ts";
 
 /** The checkout whose engine is measured. */
 const ROOT = process.env.WEFT_ROOT ?? join(import.meta.dirname, "../..");
 /** For compare.ts, which starts many processes. */
 const QUICK = process.env.WEFT_QUICK === "1";
-const shared = (name) => import(join(ROOT, "build/dist/wasm/shared", `${name}.js`));
 
-export const abi = await shared("abi");
-export const counters = await shared("counters");
-export const layout = await shared("layout");
-export const limits = await shared("limits");
+/** Another checkout's engine needs its own constants. */
+const shared = (name: string) => import(join(ROOT, "wasm/shared", `${name}.ts`));
+
+export const abi: typeof import("../../wasm/shared/abi.ts") = await shared("abi");
+export const counters: typeof import("../../wasm/shared/counters.ts") = await shared("counters");
+export const layout: typeof import("../../wasm/shared/layout.ts") = await shared("layout");
+export const limits: typeof import("../../wasm/shared/limits.ts") = await shared("limits");
 
 export const UNDERLAY = 1;
 export const VNI = 4096;
@@ -21,24 +24,26 @@ const DOMAIN = 1;
 const MTU = 1450;
 
 /** A reset engine with one network, its VTEP behind port 1, and sandboxes on ports 2 to 5 with MACs 02:00:00:00:00:02 to :05. */
-export async function engine({ fdbSlots = limits.FDB_SLOTS_DEFAULT, mtu = MTU } = {}) {
+export async function engine({ fdbSlots = limits.FDB_SLOTS_DEFAULT, mtu = MTU } = {}): Promise<Rig> {
   const memory = new WebAssembly.Memory({ initial: layout.MEMORY_PAGES, maximum: layout.MEMORY_PAGES });
   const file = process.env.WEFT_ENGINE ?? join(ROOT, "build/wasm/engine.release.wasm");
   const { instance } = await WebAssembly.instantiate(readFileSync(file), { env: { memory } });
-  return new Rig(instance.exports, memory, fdbSlots, mtu);
+  return new Rig(instance.exports as unknown as EngineExports, memory, fdbSlots, mtu);
 }
 
-class Rig {
-  exports;
-  bytes;
-  view;
-  frames;
+export class Rig {
+  readonly exports: EngineExports;
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+  /** Where each frame of the batch starts, and its first bytes, which the engine changes. */
+  frames: { at: number; head: Uint8Array }[] = [];
+  /** Where the next frame goes. */
+  next = 0;
 
-  constructor(exports, memory, fdbSlots, mtu) {
+  constructor(exports: EngineExports, memory: WebAssembly.Memory, fdbSlots: number, mtu: number) {
     this.exports = exports;
     this.bytes = new Uint8Array(memory.buffer);
     this.view = new DataView(memory.buffer);
-    this.frames = [];
     exports.reset(fdbSlots);
     exports.tick(0);
     exports.domainSet(DOMAIN, VNI, abi.DOMAIN_FLAG_LEARNING | abi.DOMAIN_FLAG_HAS_VNI, mtu, limits.FDB_SLOTS_MAX, 300);
@@ -57,7 +62,7 @@ class Rig {
   }
 
   /** Makes 10.0.0.9 a VIP whose member is the sandbox on port 3. `memberDomain`: its domain, if that isn't the VIP's. */
-  balance(memberDomain = 0) {
+  balance(memberDomain = 0): void {
     const { exports } = this;
     if (memberDomain !== 0) {
       exports.domainSet(memberDomain, abi.VNI_NONE, 0, 1500, 1000, 300);
@@ -75,9 +80,9 @@ class Rig {
    * Allows the sandbox on port 2 to send to 10.0.0.3 with the last of this many rules. Half of them are prefixes, and half name groups with
    * one address.
    */
-  limit(rules) {
+  limit(rules: number): void {
     const { exports } = this;
-    const set = (port, length, bytes) => {
+    const set = (port: number, length: number, bytes: number[]) => {
       this.bytes.set(bytes, layout.ARGUMENTS);
       if (exports.ruleSet(port, length << 8, 0, 65535) !== 0) throw new Error("the engine refused a rule");
     };
@@ -87,25 +92,25 @@ class Rig {
     exports.neighborSet(DOMAIN, 0x0200, 2);
     for (let i = 0; i < rules / 2; i++) {
       const group = abi.RULE_PORT_GROUPS + i;
-      set(2, [128, 120, 112][i % 3], address(172, 16 + (i >> 8), i & 255, 0));
+      set(2, [128, 120, 112][i % 3]!, address(172, 16 + (i >> 8), i & 255, 0));
       set(2, abi.RULE_LENGTH_GROUP, [0, 0, group >> 8, group & 255, ...new Uint8Array(12)]);
       set(group, 128, i + 1 < rules / 2 ? address(192, 168, i >> 8, i & 255) : address(10, 0, 0, 3));
     }
   }
 
   /** Lets the sandbox behind `client` send to this port of the one behind `server`, although both are isolated. */
-  link(client, server, protocol, port) {
+  link(client: number, server: number, protocol: number, port: number): void {
     this.bytes.set([0, 0, 0, client, ...new Uint8Array(12)], layout.ARGUMENTS);
     const place = abi.RULE_LIST_CALLERS | (abi.RULE_LENGTH_PORT << 8);
     if (this.exports.ruleSet(server, place, protocol, (port << 16) | port) !== 0) throw new Error("the engine refused a link");
   }
 
-  clear() {
+  clear(): void {
     this.next = layout.RX_ARENA + limits.HEADROOM;
     this.frames = [];
   }
 
-  #describe(offset, length, port, segment) {
+  #describe(offset: number, length: number, port: number, segment: number) {
     const at = layout.RX_RING + this.frames.length * abi.RX_DESCRIPTOR_LENGTH;
     this.view.setUint32(at + abi.RX_OFFSET, offset, true);
     this.view.setUint32(at + abi.RX_LENGTH, length, true);
@@ -116,7 +121,7 @@ class Rig {
   }
 
   /** A frame after its vnet_hdr, as from a TAP. `translated`: how many of its bytes node lb may change. */
-  fromTap(port, vnet, frame, translated = 0) {
+  fromTap(port: number, vnet: Uint8Array, frame: Uint8Array, translated = 0): void {
     const at = this.next;
     this.bytes.set(vnet, at);
     this.bytes.set(frame, at + vnet.length);
@@ -126,9 +131,9 @@ class Rig {
   }
 
   /** Frames of one size from the VTEP, in one UDP_GRO buffer. */
-  fromVtep(frames) {
+  fromVtep(frames: readonly Uint8Array[]): void {
     const at = this.next;
-    const size = frames[0].length + 8;
+    const size = frames[0]!.length + 8;
     let p = at;
     for (const frame of frames) {
       this.view.setUint32(p, 0x08000000);
@@ -141,40 +146,40 @@ class Rig {
     this.frames.push({ at, head: this.bytes.slice(at, at) });
   }
 
-  restore() {
+  restore(): void {
     const { bytes, frames } = this;
     for (let i = 0; i < frames.length; i++) {
-      const { at, head } = frames[i];
-      for (let j = 0; j < head.length; j++) bytes[at + j] = head[j];
+      const { at, head } = frames[i]!;
+      for (let j = 0; j < head.length; j++) bytes[at + j] = head[j]!;
     }
   }
 
   /** Runs one batch. Returns the number of descriptors that the host would send. */
-  run() {
+  run(): number {
     const { exports } = this;
     let sent = exports.run(this.frames.length);
     while (exports.pending() !== 0) sent += exports.resume();
     return sent;
   }
 
-  counter(index) {
+  counter(index: number): number {
     return Number(this.view.getBigUint64(layout.COUNTERS + 8 * index, true));
   }
 
-  drops() {
+  drops(): number {
     let sum = 0;
     for (let i = 0; i < counters.DROP_COUNT; i++) sum += this.counter(counters.DROP_BASE + i);
     return sum;
   }
 }
 
-function address(a, b, c, d) {
+function address(a: number, b: number, c: number, d: number): number[] {
   return [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, a, b, c, d];
 }
 
 /** Nanoseconds per call, in the fastest of many rounds of at least a millisecond each. Other programs can only make a round slower. */
-export function time(turn) {
-  const once = (count) => {
+export function time(turn: () => void): number {
+  const once = (count: number) => {
     const start = process.hrtime.bigint();
     for (let i = 0; i < count; i++) turn();
     return Number(process.hrtime.bigint() - start);

@@ -2,15 +2,16 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { inNamespace } from "../lab.ts";
-import { run, StepError } from "../steps.mjs";
+import { StepError } from "../steps.mjs";
 import { HOSTS, lab } from "./hosts.ts";
 import { ask, show, type, WEFT, weft } from "./screen.ts";
 
 const [A, B, C] = HOSTS;
 const SECRET = "top-secret";
 
-/** Runs its arguments, and counts the frames on eth0: those to UDP port 4500, and those with the secret. tcpdump fails in a user namespace. */
+/**
+ * Runs its arguments, and counts the frames on eth0: those to UDP port 4500, and those with the secret. tcpdump fails in a user namespace.
+ */
 const SNIFFER = `
 import select, socket, subprocess, sys
 wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
@@ -21,10 +22,10 @@ while (ready := select.select([wire], [], [], 0.1)[0]) or client.poll() is None:
 print(sum(one[23] == 17 and one[36:38] == (4500).to_bytes(2, "big") for one in frames), sum(b"${SECRET}" in one for one in frames))
 sys.exit(client.returncode)`;
 
-export async function showEncryption(network: string) {
+export async function showEncryption(network: string): Promise<{ what: string; result: string }> {
   const request = ["run", "--rm", "--network", network, "--", "curl", "-fsSIo", "/dev/null", `http://db/?${SECRET}`];
   type(A, ["weft", ...request]);
-  const output = await run(inNamespace(lab.namespacePath(A.name), ["python3", "-c", SNIFFER, WEFT, "--socket", A.socket, ...request]));
+  const output = await lab.run(A.name, ["python3", "-c", SNIFFER, WEFT, "--socket", A.socket, ...request]);
   const [, sealed, readable] = /^(\d+) (\d+)$/m.exec(output) ?? [];
   if (!(Number(sealed) > 0) || readable !== "0") throw new StepError("the traffic on the link isn't encrypted", output);
   const result = `${sealed} ESP packets, and "${SECRET}" in none`;
@@ -32,7 +33,7 @@ export async function showEncryption(network: string) {
   return { what: "a request on the wire", result };
 }
 
-export async function showBalancing(network: string) {
+export async function showBalancing(network: string): Promise<{ what: string; result: string }> {
   await weft(A, "service", "create", "--network", network, "--health", "tcp:80", "web");
   for (const host of [B, C]) {
     const site = join(lab.folder, host.name, "site");
@@ -52,7 +53,7 @@ export async function showBalancing(network: string) {
   return { what: "30 requests to a service", result: `${counts[0]} answered on b, ${counts[1]} on c` };
 }
 
-export async function showAllowlist(network: string) {
+export async function showAllowlist(network: string): Promise<{ what: string; result: string }> {
   const script = "curl -sSI http://db/ | head -1; curl -4sS --max-time 5 http://db:22/; true";
   const output = await weft(C, "run", "--rm", "--network", network, "--egress", "db:80", "--", "sh", "-c", script);
   if (!output.includes(" 200 ") || !/refused: .*:22/.test(output)) throw new StepError("the allowlist hasn't worked", output);
@@ -60,7 +61,7 @@ export async function showAllowlist(network: string) {
 }
 
 /** Starts a service and clients that keep asking it, one of them in vain, so that the map has something to show. */
-export async function keepBusy(network: string) {
+export async function keepBusy(network: string): Promise<void> {
   await ask(A, "service", "create", "--network", network, "--health", "tcp:80", "web");
   for (const host of [B, C]) {
     const site = join(lab.folder, host.name, "site");

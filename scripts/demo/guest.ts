@@ -2,6 +2,7 @@
 // place of QEMU in the portable demo and in tests, and knows nothing about Weft except the socket of its NIC.
 import { randomInt } from "node:crypto";
 import { EventEmitter } from "node:events";
+import type { Socket } from "node:net";
 import dnsPacket from "dns-packet";
 import { connectNic } from "./nic-socket.ts";
 import * as wire from "./packets.ts";
@@ -25,13 +26,12 @@ export interface Nic {
 export class Guest extends EventEmitter {
   mac: string;
   nic: Nic;
-
   address = "0.0.0.0";
   /** What DHCP has told it. */
   lease: wire.Lease = { address: "", mask: "0.0.0.0", router: "", resolver: "", server: "", isOffer: false };
   /** The MACs of its neighbours. */
-  #neighbours: Map<string, string> = new Map();
-  #servers: Map<number, (text: string) => string> = new Map();
+  #neighbours = new Map<string, string>();
+  #servers = new Map<number, (text: string) => string>();
 
   constructor(mac: string, nic: Nic) {
     super();
@@ -41,7 +41,7 @@ export class Guest extends EventEmitter {
   }
 
   /** Connects to a stream socket, where each frame follows its length. */
-  static async connect({ mac, path }: { mac: string; path: string }) {
+  static async connect({ mac, path }: { mac: string; path: string }): Promise<Guest & { socket: Socket }> {
     const socket = await connectNic(path);
     const guest = new Guest(mac, { send: (frame) => socket.write(wire.withLength(frame)), close: () => socket.destroy() });
     let rest = Buffer.alloc(0);
@@ -57,7 +57,7 @@ export class Guest extends EventEmitter {
     return Object.assign(guest, { socket });
   }
 
-  receive(frame: Buffer) {
+  receive(frame: Buffer): void {
     this.emit("frame", frame);
     const arp = wire.readArp(frame);
     if (arp !== null) {
@@ -102,7 +102,7 @@ export class Guest extends EventEmitter {
   }
 
   /** Gets its address, router and resolver. */
-  async boot() {
+  async boot(): Promise<this> {
     const id = randomInt(2 ** 32);
     const ask = async (offer: wire.Lease | null) => {
       const request = wire.udp(68, 67, wire.dhcpRequest(this.mac, id, offer));
@@ -121,7 +121,7 @@ export class Guest extends EventEmitter {
   }
 
   /** Returns the MAC for packets to the address. Null: nobody has answered. */
-  async nextHop(address: string, limitMs = PATIENCE_MS) {
+  async nextHop(address: string, limitMs = PATIENCE_MS): Promise<string | null> {
     const { mask, router } = this.lease;
     const neighbour = router === "" || wire.isSameSubnet(address, this.address, mask) ? address : router;
     const ask = () => this.nic.send(wire.arp(this, true, BROADCAST, neighbour));
@@ -130,7 +130,7 @@ export class Guest extends EventEmitter {
   }
 
   /** Sends one echo request, and returns the milliseconds until its reply. Null: there was none. */
-  async ping(address: string, limitMs = PATIENCE_MS) {
+  async ping(address: string, limitMs = PATIENCE_MS): Promise<number | null> {
     const mac = await this.nextHop(address, limitMs);
     if (mac === null) return null;
     const echo = Buffer.from(`${randomInt(2 ** 32)} from a small machine`);
@@ -164,17 +164,17 @@ export class Guest extends EventEmitter {
   }
 
   /** The same with text. */
-  async ask(address: string, port: number, text: string, limitMs = PATIENCE_MS) {
+  async ask(address: string, port: number, text: string, limitMs = PATIENCE_MS): Promise<string | null> {
     return (await this.#askUdp(address, port, Buffer.from(text), limitMs))?.toString() ?? null;
   }
 
   /** Answers the datagrams to a port. */
-  serve(port: number, answer: (text: string) => string) {
+  serve(port: number, answer: (text: string) => string): void {
     this.#servers.set(port, answer);
   }
 
   /** Returns the name's addresses. */
-  async resolve(name: string, type: "A" | "AAAA" = "A") {
+  async resolve(name: string, type: "A" | "AAAA" = "A"): Promise<string[]> {
     const query = dnsPacket.encode({
       type: "query",
       id: randomInt(2 ** 16),
@@ -186,7 +186,7 @@ export class Guest extends EventEmitter {
     return (dnsPacket.decode(answer).answers ?? []).flatMap((one) => (one.type === "A" || one.type === "AAAA" ? one.data : []));
   }
 
-  close() {
+  close(): void {
     this.nic.close();
   }
 }

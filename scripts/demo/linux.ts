@@ -4,10 +4,8 @@ import { readFileSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { cyan, dim, StepError } from "../steps.mjs";
 import { keepBusy, showAllowlist, showBalancing, showEncryption } from "./features.ts";
-import type { Host } from "./hosts.ts";
-import { begin, HOSTS, lab, logOf, makeHosts, showLogs, startDaemon } from "./hosts.ts";
-import type { Result } from "./screen.ts";
-import { ask, formCluster, heading, seen, serves, show, showMap, showResults, type, WEFT, weft } from "./screen.ts";
+import { begin, HOSTS, type Host, lab, logOf, makeHosts, showLogs, startDaemon } from "./hosts.ts";
+import { ask, formCluster, heading, type Result, seen, serves, show, showMap, showResults, type, WEFT, weft } from "./screen.ts";
 
 const NETWORK = "shop";
 const [A, B, C] = HOSTS;
@@ -121,14 +119,14 @@ async function sayHowToEnter() {
 }
 
 /** Removes what an earlier demo has left. */
-export async function cleanLinuxDemo() {
-  await lab.claim();
+export async function cleanLinuxDemo(): Promise<void> {
+  lab.claim();
   await lab.tearDown();
 }
 
 /** Runs it, and cleans up unless it is kept. */
-export async function runLinuxDemo({ keep, map }: { keep?: boolean; map?: boolean }) {
-  await lab.claim();
+export async function runLinuxDemo({ keep, map }: { keep?: boolean; map?: boolean }): Promise<void> {
+  lab.claim();
   try {
     await makeHosts();
     console.log(
@@ -140,14 +138,15 @@ export async function runLinuxDemo({ keep, map }: { keep?: boolean; map?: boolea
     await killManager();
     if (!keep && !map) await cleanUp();
     showResults(results);
-    if (keep) await sayHowToEnter();
+    if (keep) {
+      await sayHowToEnter();
+      lab.keep();
+    }
     if (!map) return;
     await keepBusy(NETWORK);
     await showMap(A);
     await lab.tearDown();
   } catch (error) {
-    // This step failed because the signal handler is cleaning up and ending the process.
-    if (lab.interrupted) await new Promise(() => {});
     showLogs();
     await lab.tearDown();
     throw error;

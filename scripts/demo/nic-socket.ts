@@ -2,8 +2,7 @@
 // src/system/channels/keyed-pipes.ts writes it.
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import type { Socket } from "node:net";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 
 export async function connectNic(path: string): Promise<Socket> {

@@ -16,6 +16,13 @@ export interface Sender {
   address: string;
 }
 
+export interface Arp {
+  isRequest: boolean;
+  senderMac: string;
+  sender: string;
+  target: string;
+}
+
 export interface Packet {
   sourceMac: string;
   source: string;
@@ -45,26 +52,26 @@ function checksum(bytes: Buffer) {
   return ~sum & 0xffff;
 }
 
-export const isSameSubnet = (one: string, other: string, mask: string) =>
+export const isSameSubnet = (one: string, other: string, mask: string): boolean =>
   ((addressBytes(one).readInt32BE() ^ addressBytes(other).readInt32BE()) & addressBytes(mask).readInt32BE()) === 0;
 
 /** Returns the frame as a stream socket carries it. */
-export const withLength = (frame: Buffer) => Buffer.concat([u16(frame.length >> 16), u16(frame.length), frame]);
+export const withLength = (frame: Buffer): Buffer => Buffer.concat([u16(frame.length >> 16), u16(frame.length), frame]);
 
-export const arp = ({ mac, address }: Sender, isRequest: boolean, toMac: string, to: string) =>
+export const arp = ({ mac, address }: Sender, isRequest: boolean, toMac: string, to: string): Buffer =>
   Buffer.concat([
     ...[macBytes(toMac), macBytes(mac), u16(ARP_TYPE)],
     ...[u16(1), u16(IPV4_TYPE), Buffer.of(6, 4), u16(isRequest ? 1 : 2)],
     ...[macBytes(mac), addressBytes(address), isRequest ? Buffer.alloc(6) : macBytes(toMac), addressBytes(to)],
   ]);
 
-export function readArp(frame: Buffer) {
+export function readArp(frame: Buffer): Arp | null {
   if (frame.readUInt16BE(12) !== ARP_TYPE) return null;
   const senderMac = macText(frame.subarray(22, 28));
   return { isRequest: frame[21] === 1, senderMac, sender: frame.subarray(28, 32).join("."), target: frame.subarray(38, 42).join(".") };
 }
 
-export function ipv4({ mac, address }: Sender, toMac: string, to: string, protocol: number, content: Buffer) {
+export function ipv4({ mac, address }: Sender, toMac: string, to: string, protocol: number, content: Buffer): Buffer {
   const header = Buffer.concat([
     u16(0x4500),
     u16(20 + content.length),
@@ -89,20 +96,21 @@ export function readIpv4(frame: Buffer): Packet | null {
 }
 
 /** @param rest what follows the checksum */
-export function icmp(type: number, rest: Buffer) {
+export function icmp(type: number, rest: Buffer): Buffer {
   const message = Buffer.concat([Buffer.of(type, 0, 0, 0), rest]);
   message.writeUInt16BE(checksum(message), 2);
   return message;
 }
 
 /** Without a checksum, which IPv4 allows. */
-export const udp = (from: number, to: number, data: Buffer) => Buffer.concat([u16(from), u16(to), u16(8 + data.length), u16(0), data]);
+export const udp = (from: number, to: number, data: Buffer): Buffer =>
+  Buffer.concat([u16(from), u16(to), u16(8 + data.length), u16(0), data]);
 
-export const readUdp = ({ protocol, content }: Packet) =>
+export const readUdp = ({ protocol, content }: Packet): { from: number; to: number; data: Buffer } | null =>
   protocol === UDP ? { from: content.readUInt16BE(0), to: content.readUInt16BE(2), data: content.subarray(8) } : null;
 
 /** Returns a DHCPDISCOVER, or the DHCPREQUEST for an offer. */
-export function dhcpRequest(mac: string, id: number, offer: Lease | null) {
+export function dhcpRequest(mac: string, id: number, offer: Lease | null): Buffer {
   const message = Buffer.alloc(OPTIONS);
   message.set([1, 1, 6]);
   message.writeUInt32BE(id, 4);
@@ -118,7 +126,7 @@ export function readLease(frame: Buffer, id: number): Lease | null {
   const datagram = packet && readUdp(packet);
   if (datagram?.to !== 68 || datagram.data.readUInt32BE(4) !== id) return null;
   const { data } = datagram;
-  const options: Map<number, Buffer> = new Map();
+  const options = new Map<number, Buffer>();
   for (let at = OPTIONS; data.readUInt8(at) !== 255; at += 2 + data.readUInt8(at + 1))
     options.set(data.readUInt8(at), data.subarray(at + 2, at + 2 + data.readUInt8(at + 1)));
   const addressIn = (code: number) => options.get(code)?.subarray(0, 4).join(".") ?? "";

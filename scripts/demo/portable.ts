@@ -1,6 +1,6 @@
-// The demo that needs only Node: three portable daemons form a cluster, and small machines on their stream sockets use an encrypted network.
-// It shows names, ping, the encryption, a service, an allowlist and HTTP. Then it kills the manager's daemon under traffic, and starts it
-// again. Every result comes from frames that the machines (guest.ts) or programs (programs.ts) have sent and received.
+// The demo that needs only Node: three portable daemons form a cluster, and small machines on their stream sockets use an encrypted
+// network. It shows names, ping, the encryption, a service, an allowlist and HTTP. Then it kills the manager's daemon under traffic, and
+// starts it again. Every result comes from frames that the machines (guest.ts) or programs (programs.ts) have sent and received.
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -11,8 +11,22 @@ import { cyan, StepError } from "../steps.mjs";
 import { Guest } from "./guest.ts";
 import { FOLDER, HOSTS, killDaemon, removeHosts, showLogs, startDaemon } from "./portable-hosts.ts";
 import { showHttp } from "./programs.ts";
-import type { Host, Result } from "./screen.ts";
-import { ask, formCluster, heading, IS_WINDOWS, seen, serves, show, showMap, showResults, startWeft, type, weft } from "./screen.ts";
+import {
+  ask,
+  formCluster,
+  type Host,
+  heading,
+  IS_WINDOWS,
+  type Result,
+  seen,
+  serves,
+  show,
+  showMap,
+  showResults,
+  startWeft,
+  type,
+  weft,
+} from "./screen.ts";
 
 export type Machine = Guest & { prompt: string };
 
@@ -187,7 +201,7 @@ async function killManager(client: Machine, db: string) {
 }
 
 /** Runs it, and cleans up. */
-export async function runPortableDemo({ map }: { map?: boolean }) {
+export async function runPortableDemo({ map }: { map?: boolean }): Promise<void> {
   try {
     console.log(
       `\n${HOSTS.map(({ prompt }) => cyan(prompt)).join(", ")} are three portable hosts. Their machines are a few lines of JavaScript in place of QEMU.`,

@@ -5,8 +5,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { ROOT, StepError } from "../steps.mjs";
 import { whyNoTcpToolchain } from "../tcp-toolchain.mjs";
-import type { Host } from "./screen.ts";
-import { ask, heading, show, type } from "./screen.ts";
+import { ask, type Host, heading, show, type } from "./screen.ts";
 
 const NODE = { prompt: "node>" };
 

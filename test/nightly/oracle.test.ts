@@ -30,7 +30,7 @@ const usedReasons = new Set<string>();
 beforeAll(async () => {
   await dockerPackages();
   if (ENGINE === "moby") await buildMoby();
-  await lab.claim();
+  lab.claim();
   docker = new DockerSide(new Machine(lab, "docker"), engine(ENGINE));
   weft = new WeftSide(new Machine(lab, "weft"));
   lab.machines = [docker.machine, weft.machine];

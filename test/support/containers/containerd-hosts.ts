@@ -237,7 +237,7 @@ export async function containerdHosts(count: 1 | 2): Promise<ContainerdHosts> {
   await kubernetesNode();
   const programs = await chosenPartner("containerd");
   const lab = new OracleLab(`weft-t${process.pid}-node`);
-  await lab.claim();
+  lab.claim();
   const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-node-`));
   const machines = addMachines(lab, count);
   if (programs !== null) for (const machine of machines) machine.use(programs);

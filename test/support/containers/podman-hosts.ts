@@ -81,7 +81,7 @@ export async function podmanHosts(edition: Edition): Promise<PodmanHosts> {
   await dockerPackages(); // the first process of a machine
   const programs = await unpackPartner("podman", edition);
   const lab = new OracleLab(`weft-t${process.pid}-podman`);
-  await lab.claim();
+  lab.claim();
   try {
     const machines = addMachines(lab, 2);
     for (const machine of machines) machine.use(programs);

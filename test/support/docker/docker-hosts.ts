@@ -149,7 +149,7 @@ export async function dockerHosts(count: number, settings: readonly string[] = [
   await dockerPackages();
   if (ENGINE === "moby") await buildMoby();
   const lab = new OracleLab(`weft-t${process.pid}-docker`);
-  await lab.claim();
+  lab.claim();
   try {
     const machines = addMachines(lab, count);
     if (programs !== null) for (const machine of machines) machine.use(programs);

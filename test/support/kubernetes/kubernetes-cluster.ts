@@ -8,7 +8,6 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.ts";
 import { run } from "../../../scripts/steps.mjs";
 import { ContainerdHost } from "../containers/containerd-hosts.ts";
 import { addMachines, peerAddress } from "../containers/engine-hosts.ts";
@@ -150,7 +149,7 @@ export class KubernetesCluster {
     await kubernetesNode();
     const programs = await chosenPartner("containerd");
     const lab = new OracleLab(`weft-t${process.pid}-k8s`);
-    await lab.claim();
+    lab.claim();
     const cluster = new KubernetesCluster(lab, count, programs);
     try {
       await Promise.all(cluster.nodes.map((node) => node.boot(null)));
@@ -186,8 +185,7 @@ export class KubernetesCluster {
 
   async #connect(): Promise<void> {
     const lan = `${this.#lab.name}-lan`;
-    await run(["ip", "netns", "add", lan]);
-    await run(["nsenter", `--net=/run/netns/${lan}`, "sh", "-c", `${RESET_SYSCTLS} && ip link set lo up`]);
+    await this.#lab.addNamespace("lan");
     await run(["ip", "-n", lan, "link", "add", "lan", "type", "bridge"]);
     for (const address of CLIENT) await run(["ip", "-n", lan, "address", "add", address, "dev", "lan", "nodad"]);
     await run(["ip", "-n", lan, "link", "set", "lan", "up"]);

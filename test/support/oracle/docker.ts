@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { run, StepError } from "../../../scripts/steps.mjs";
 import type { Engine } from "./engines.ts";
-import type { Machine } from "./machine.ts";
+import type { Machine, Outcome } from "./machine.ts";
 import { programPath } from "./packages.ts";
 
 const IMAGE = "weft-oracle:busybox";
@@ -15,38 +15,28 @@ const READY_MS = 150_000;
 const SLEEP = ["/bin/busybox", "sleep", "100000"];
 
 export class DockerSide {
-  machine: Machine;
+  readonly name = "docker";
+  readonly machine: Machine;
   engine: Engine;
-  dataRoot;
+  dataRoot = "/run/docker-data";
   /** The process that waits for dockerd. */
-  daemon;
-
-  name = "docker";
+  daemon = 0;
 
   constructor(machine: Machine, engine: Engine) {
     this.machine = machine;
     this.engine = engine;
-    this.dataRoot = "/run/docker-data";
-    this.daemon = 0;
-    machine.environment = { ...engine.environment, ...{ DOCKER_HOST: "unix:///run/docker.sock", DOCKER_CONFIG: "/run/docker-config" } };
+    machine.environment = { ...engine.environment, DOCKER_HOST: "unix:///run/docker.sock", DOCKER_CONFIG: "/run/docker-config" };
   }
 
   /** @param options more options for dockerd */
-  async start(options: string[] = [], readyMs: number = READY_MS) {
+  async start(options: string[] = [], readyMs: number = READY_MS): Promise<string> {
     const { machine } = this;
     await machine.do(["sh", "-c", "echo '{}' > /run/daemon.json"]);
     this.daemon = machine.serve(
       [
-        ...[
-          this.engine.dockerd,
-          ...this.engine.arguments,
-          "--config-file",
-          "/run/daemon.json",
-          "--data-root",
-          this.dataRoot,
-          "--exec-root",
-          "/run/docker-exec",
-        ],
+        this.engine.dockerd,
+        ...this.engine.arguments,
+        ...["--config-file", "/run/daemon.json", "--data-root", this.dataRoot, "--exec-root", "/run/docker-exec"],
         ...["--host", "unix:///run/docker.sock", "--pidfile", "/run/docker.pid", "--cgroup-parent", `/${machine.lab.name}`],
         ...options,
       ],
@@ -66,7 +56,7 @@ export class DockerSide {
     return stdout.trim();
   }
 
-  async image() {
+  async image(): Promise<void> {
     const folder = join(this.machine.lab.folder, `image-${this.machine.short}`);
     mkdirSync(join(folder, "bin"), { recursive: true });
     mkdirSync(join(folder, "tmp"));
@@ -79,13 +69,13 @@ export class DockerSide {
     if (code !== 0) throw new StepError("the image could not be imported", stderr);
   }
 
-  cli(argv: string[], input?: string | Buffer) {
-    return this.machine.do([this.engine.docker, ...argv], input === undefined ? {} : { input: input as string });
+  cli(argv: string[], input?: string | Buffer): Promise<Outcome> {
+    return this.machine.do([this.engine.docker, ...argv], input === undefined ? {} : { input });
   }
 
   /** Translates an action of a case into this side's commands. */
-  act(action: string[], input?: string) {
-    const [verb, ...rest] = action as [string, ...string[]];
+  act(action: string[], input?: string): Promise<Outcome> {
+    const [verb, ...rest] = action;
     if (verb === "start") return this.cli(["run", "-d", "--name", rest[0] ?? "", ...rest.slice(1), IMAGE, ...SLEEP]);
     if (verb === "exec") return this.cli(["exec", rest[0] ?? "", "/bin/busybox", ...rest.slice(1)]);
     if (verb === "serve") return this.cli(["exec", "-d", rest[0] ?? "", "/bin/busybox", ...rest.slice(1)]);
@@ -102,7 +92,7 @@ export class DockerSide {
   }
 
   /** Runs a program of this machine in a container's network. */
-  async within(container: string, argv: string[]) {
+  async within(container: string, argv: string[]): Promise<Outcome> {
     const { stdout } = await this.cli(["inspect", "--format", "{{.NetworkSettings.SandboxKey}}", container]);
     return this.machine.do(["nsenter", `--net=${stdout.trim()}`, "--", ...argv]);
   }

@@ -9,9 +9,9 @@ import { spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
-import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.ts";
-import type { Lab } from "../../../scripts/lab.ts";
-import { run, StepError } from "../../../scripts/steps.mjs";
+import type { Lab } from "../../../scripts/lab/lab.ts";
+import { inNamespace } from "../../../scripts/lab/netns.ts";
+import { StepError } from "../../../scripts/steps.mjs";
 import { programEnvironment, programPath } from "./packages.ts";
 
 export const HOST_ADDRESS = "192.0.2.1";
@@ -23,6 +23,8 @@ const COMMAND_MS = 60_000;
 
 /** Folders in /etc, /opt and /var/lib with the settings and the state of programs that may be installed on the real machine. */
 const HIDDEN = ["weft", "docker", "containerd", "containers", "cni", "kubernetes", "kubelet"];
+
+const UNSHARE = ["unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--uts", "--mount-proc"];
 
 const SETUP = `set -e
 hostname oracle
@@ -54,7 +56,7 @@ export interface Outcome {
 
 export function outcome(
   argv: string[],
-  options: { input?: string; env?: Record<string, string>; timeoutMs?: number } = {},
+  options: { input?: string | Buffer; env?: Record<string, string>; timeoutMs?: number } = {},
 ): Promise<Outcome> {
   const [program, ...rest] = argv as [string, ...string[]];
   return new Promise((resolve, reject) => {
@@ -77,19 +79,24 @@ export function outcome(
   });
 }
 
+/** Returns the `ip` commands that give a link its addresses, and set it up. */
+const addressing = (link: string, ipv4: string, ipv6: string): string[] => [
+  `address add ${ipv4}/24 dev ${link}`,
+  `address add ${ipv6}/64 dev ${link} nodad`,
+  `link set ${link} up`,
+];
+
 export class Machine {
-  lab: Lab;
-  short: string;
-  init;
-  environment: Record<string, string>;
-  programs;
+  readonly lab: Lab;
+  readonly short: string;
+  /** The pid of its first process, once it has started. */
+  init = 0;
+  environment: Record<string, string> = programEnvironment();
+  programs = "";
 
   constructor(lab: Lab, short: string) {
     this.lab = lab;
     this.short = short;
-    this.init = 0;
-    this.environment = programEnvironment();
-    this.programs = "";
   }
 
   /**
@@ -97,71 +104,43 @@ export class Machine {
    * `programEnvironment`.
    * @param folder like /usr
    */
-  use(folder: string) {
+  use(folder: string): void {
     this.programs = folder;
     const { LD_LIBRARY_PATH: _, XTABLES_LIBDIR: __, ...environment } = this.environment;
     this.environment = { ...environment, PATH: process.env.PATH ?? "" };
   }
 
-  async start() {
+  async start(): Promise<void> {
     const { lab, short } = this;
-    const [machine, outside] = [`${lab.name}-${short}`, `${lab.name}-${short}-out`];
-    for (const name of [machine, outside]) {
-      await run(["ip", "netns", "add", name]);
-      await run(["nsenter", `--net=/run/netns/${name}`, "sh", "-c", `${RESET_SYSCTLS} && ip link set lo up`]);
-    }
-    await run(["ip", "-n", machine, "link", "add", "uplink", "type", "veth", "peer", "name", "eth0", "netns", outside]);
-    await this.address(machine, "uplink", HOST_ADDRESS, HOST_ADDRESS6);
-    await this.address(outside, "eth0", OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6);
-    await run(["ip", "-n", machine, "route", "add", "default", "via", OUTSIDE_ADDRESS]);
+    const outside = `${short}-out`;
+    for (const name of [short, outside]) await lab.addNamespace(name);
+    await lab.ip(short, [`link add uplink type veth peer name eth0 netns ${lab.namespaceName(outside)}`]);
+    await lab.ip(outside, addressing("eth0", OUTSIDE_ADDRESS, OUTSIDE_ADDRESS6));
+    await lab.ip(short, [...addressing("uplink", HOST_ADDRESS, HOST_ADDRESS6), `route add default via ${OUTSIDE_ADDRESS}`]);
 
     const log = join(lab.folder, `${short}-machine.log`);
     rmSync(log, { force: true });
-    const parent = lab.start(
-      lab.namespacePath(short),
-      [
-        "unshare",
-        "--mount",
-        "--propagation",
-        "private",
-        "--pid",
-        "--fork",
-        "--kill-child",
-        "--uts",
-        "--mount-proc",
-        "sh",
-        "-c",
-        SETUP,
-        "sh",
-        programPath("tini"),
-        this.programs,
-      ],
-      { log, env: this.environment },
-    );
+    const argv = [...UNSHARE, "sh", "-c", SETUP, "sh", programPath("tini"), this.programs];
+    const parent = lab.start(lab.namespacePath(short), argv, { log, env: this.environment });
     for (const deadline = Date.now() + READY_MS; !readFileSync(log, "utf8").includes("ready"); await wait(10)) {
       if (Date.now() > deadline) throw new StepError(`the namespaces of ${short} could not be made`, readFileSync(log, "utf8"));
     }
     this.init = Number(readFileSync(`/proc/${parent}/task/${parent}/children`, "utf8").trim());
-  }
-
-  async address(namespace: string, link: string, ipv4: string, ipv6: string) {
-    await run(["ip", "-n", namespace, "address", "add", `${ipv4}/24`, "dev", link]);
-    await run(["ip", "-n", namespace, "address", "add", `${ipv6}/64`, "dev", link, "nodad"]);
-    await run(["ip", "-n", namespace, "link", "set", link, "up"]);
+    lab.adopt(this.init);
   }
 
   /** Returns the command that runs `argv` inside. */
-  inside(argv: string[]) {
+  inside(argv: string[]): string[] {
     return ["nsenter", "--target", String(this.init), "--mount", "--pid", "--net", "--uts", "--", ...argv];
   }
 
-  do(argv: string[], options: { input?: string; timeoutMs?: number } = {}) {
+  do(argv: string[], options: { input?: string | Buffer; timeoutMs?: number } = {}): Promise<Outcome> {
     return outcome(this.inside(argv), { ...options, env: this.environment });
   }
 
   /** Runs a command as the client outside. */
-  outside(argv: string[], options: { input?: string; timeoutMs?: number } = {}) {
-    const enter = ["nsenter", `--net=${this.lab.namespacePath(`${this.short}-out`)}`, "--", ...argv];
+  outside(argv: string[], options: { input?: string; timeoutMs?: number } = {}): Promise<Outcome> {
+    const enter = inNamespace(this.lab.namespacePath(`${this.short}-out`), argv);
     return outcome(enter, { ...options, env: this.environment });
   }
 
@@ -169,12 +148,12 @@ export class Machine {
    * Starts a program in the background.
    * @param name of its log
    */
-  serve(argv: string[], name: string) {
+  serve(argv: string[], name: string): number {
     return this.lab.start(null, this.inside(argv), { log: join(this.lab.folder, `${name}.log`), env: this.environment });
   }
 
   /** @param name of its log */
-  serveOutside(argv: string[], name: string) {
+  serveOutside(argv: string[], name: string): number {
     return this.lab.start(this.lab.namespacePath(`${this.short}-out`), argv, {
       log: join(this.lab.folder, `${name}.log`),
       env: this.environment,
@@ -182,8 +161,8 @@ export class Machine {
   }
 }
 
-/** Returns the control groups of that name in every hierarchy, the innermost first. */
-export function removeGroups(name: string) {
+/** Removes the control groups of that name in every hierarchy, the innermost first. */
+export function removeGroups(name: string): void {
   const remove = (folder: string) => {
     // With version 1 of control groups, the processes of a paused container only end when they are thawed.
     if (existsSync(join(folder, "freezer.state"))) writeFileSync(join(folder, "freezer.state"), "THAWED");

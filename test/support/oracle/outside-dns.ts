@@ -1,8 +1,7 @@
 // The DNS server that both machines use. It knows one name with both families, and answers by UDP and TCP.
 import { createSocket } from "node:dgram";
 import { createServer } from "node:net";
-import type { Answer } from "dns-packet";
-import { decode, encode } from "dns-packet";
+import { type Answer, decode, encode } from "dns-packet";
 import { OUTSIDE_ADDRESS } from "./machine.ts";
 
 const ANSWERS: Record<string, string> = { A: "198.51.100.7", AAAA: "2001:db8:7::7" };

@@ -3,24 +3,22 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, StepError } from "../../../scripts/steps.mjs";
-import type { Machine } from "./machine.ts";
+import type { Machine, Outcome } from "./machine.ts";
 import { programPath } from "./packages.ts";
 
 const SOCKET = "/run/weft/weft.sock";
 
 export class WeftSide {
-  machine: Machine;
-  busybox;
-
-  name = "weft";
+  readonly name = "weft";
+  readonly machine: Machine;
+  readonly busybox = programPath("busybox");
 
   constructor(machine: Machine) {
     this.machine = machine;
-    this.busybox = programPath("busybox");
-    machine.environment = { ...machine.environment, ...{ WEFT_SOCKET: SOCKET } };
+    machine.environment = { ...machine.environment, WEFT_SOCKET: SOCKET };
   }
 
-  async start() {
+  async start(): Promise<string> {
     const { machine } = this;
     machine.serve([join(ROOT, "bin/weft"), "daemon", "--socket", SOCKET, "--state-dir", "/run/weft-state", "--log-format", "text"], "weft");
     const { code } = await this.cli(["status", "--wait", "20s"]);
@@ -28,13 +26,13 @@ export class WeftSide {
     return (await this.cli(["version", "--format", "{{.Daemon.Version}}"])).stdout.trim();
   }
 
-  cli(argv: string[], input?: string) {
+  cli(argv: string[], input?: string): Promise<Outcome> {
     return this.machine.do([join(ROOT, "bin/weft"), ...argv], input === undefined ? {} : { input });
   }
 
   /** Translates an action of a case into this side's commands. */
-  act(action: string[], input?: string) {
-    const [verb, ...rest] = action as [string, ...string[]];
+  act(action: string[], input?: string): Promise<Outcome> {
+    const [verb, ...rest] = action;
     if (verb === "start") return this.cli(["sandbox", "create", ...rest.slice(1), rest[0] ?? ""]);
     if (verb === "exec") return this.cli(["sandbox", "exec", rest[0] ?? "", "--", this.busybox, ...rest.slice(1)]);
     if (verb === "serve") {
@@ -47,7 +45,7 @@ export class WeftSide {
   }
 
   /** Runs a program of this machine in a sandbox's network. */
-  async within(sandbox: string, argv: string[]) {
+  async within(sandbox: string, argv: string[]): Promise<Outcome> {
     const { stdout } = await this.cli(["sandbox", "inspect", "--format", "{{.NetworkSettings.SandboxKey}}", sandbox]);
     return this.machine.do(["nsenter", `--net=${stdout.trim()}`, "--", ...argv]);
   }

@@ -1,36 +1,28 @@
-// Both machines in one lab, which is removed at the end in any case. The machines' first processes are killed before the lab ends the
-// others, because waiting for each takes seconds.
-import { setTimeout as wait } from "node:timers/promises";
-import { Lab } from "../../../scripts/lab.ts";
-import type { Machine } from "./machine.ts";
-import { removeGroups } from "./machine.ts";
-
-const GROUPS_MS = 5000;
+// A lab with machines (machine.ts). It also removes the control groups that their containers leave.
+import { Lab } from "../../../scripts/lab/lab.ts";
+import { retryBlocking } from "../../../scripts/lab/processes.ts";
+import { type Machine, removeGroups } from "./machine.ts";
 
 export class OracleLab extends Lab {
-  machines: Machine[];
+  machines: Machine[] = [];
 
-  constructor(name: string) {
-    super(name);
-    this.machines = [];
+  /** Kills the machines' first processes before the lab ends the others, because waiting for each takes seconds. */
+  override tearDown(): Promise<void> {
+    for (const { init } of this.machines) this.kill(init);
+    return super.tearDown();
   }
 
-  override async removeAll() {
-    for (const { init } of this.machines) {
+  /** A control group can only be removed after the kernel has cleaned up its last process. */
+  protected override removeMore(): void {
+    const isRemoved = retryBlocking(() => {
       try {
-        if (init > 0) process.kill(init, "SIGKILL");
+        removeGroups(this.name);
+        return true;
       } catch {
-        // already removed
+        return false;
       }
-    }
-    await super.removeAll();
-    // A control group can only be removed after the kernel has cleaned up its last process.
-    for (const deadline = Date.now() + GROUPS_MS; ; await wait(50)) {
-      try {
-        return removeGroups(this.name);
-      } catch (error) {
-        if (Date.now() > deadline) throw error;
-      }
-    }
+    });
+    // This throws the reason.
+    if (!isRemoved) removeGroups(this.name);
   }
 }

@@ -30,6 +30,12 @@ function adoptPackages(folder: string): void {
   writeFileSync(list, JSON.stringify({ ...installed, packages }));
 }
 
+/** Returns the path of a checkout's script. Those of 0.7.0 are JavaScript. */
+function scriptOf(folder: string, name: string): string {
+  const path = join(folder, "scripts", `${name}.ts`);
+  return existsSync(path) ? path : join(folder, "scripts", `${name}.mjs`);
+}
+
 function checkOut(commit: Commit, folder: string, isOptimised = false): void {
   requireCommit(commit);
   const unfinished = `${folder}.${process.pid}`;
@@ -38,7 +44,7 @@ function checkOut(commit: Commit, folder: string, isOptimised = false): void {
     // Cargo reuses the other crates that are compiled there. The sources get a later time, or it would reuse today's addon as well.
     if (existsSync(join(ROOT, "native/target"))) run("cp", "--archive", "native/target", join(unfinished, "native"));
     run("sh", "-c", 'git archive "$0" | tar --extract --touch --directory "$1"', commit, unfinished);
-    run("sed", "-i", WITHOUT_TEST_ENGINES, join(unfinished, "scripts/build-wasm.mjs"));
+    run("sed", "-i", WITHOUT_TEST_ENGINES, scriptOf(unfinished, "build-wasm"));
     if (!isOptimised) run("sed", "-i", UNOPTIMISED_ENGINE, join(unfinished, "asconfig.json"));
     // Bundles can't find their addons if the packages are behind a symbolic link.
     run("cp", "--archive", "--link", "node_modules", unfinished);
@@ -54,7 +60,7 @@ function checkOut(commit: Commit, folder: string, isOptimised = false): void {
 export function earlierWeft(commit: Commit): string {
   const folder = join(ROOT, "build", `earlier-${commit}`);
   if (!existsSync(folder)) checkOut(commit, folder);
-  execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
+  execFileSync(process.execPath, [scriptOf(folder, "build")], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
   return join(folder, "bin", "weft");
 }
 
@@ -63,7 +69,7 @@ export function optimisedCheckout(name: string): string {
   const commit = String(run("git", "rev-parse", "--short=8", "--verify", `${name}^{commit}`)).trim();
   const folder = join(ROOT, "build", `optimised-${commit}`);
   if (!existsSync(folder)) checkOut(commit as Commit, folder, true);
-  execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder });
+  execFileSync(process.execPath, [scriptOf(folder, "build")], { cwd: folder });
   return folder;
 }
 
@@ -72,8 +78,11 @@ export function earlierPackage(weft: string): string {
   const folder = join(weft, "../..");
   const finished = join(folder, "build/finished-packages");
   // Another test file may be writing the package, or may have been interrupted. Only a whole package gets into this folder.
-  const make = '[ -d "$1" ] || { "$0" scripts/package.mjs deb && mv build/packages "$1"; }';
+  const make = '[ -d "$1" ] || { "$0" "$2" deb && mv build/packages "$1"; }';
   const env = { ...process.env, ...QUICK_BUILD };
-  execFileSync("flock", ["--close", folder, "sh", "-c", make, process.execPath, finished], { cwd: folder, env });
+  execFileSync("flock", ["--close", folder, "sh", "-c", make, process.execPath, finished, scriptOf(folder, "package")], {
+    cwd: folder,
+    env,
+  });
   return join(finished, readdirSync(finished).find((name) => name.endsWith(".deb"))!);
 }

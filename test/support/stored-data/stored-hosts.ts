@@ -71,7 +71,7 @@ async function connect(lab: OracleLab, name: string, first: Role, second: Role):
 export async function storedHosts(program: string, boot: "first" | "second"): Promise<StoredHosts> {
   await dockerPackages();
   const lab = new OracleLab(`weft-t${process.pid}-stored`);
-  await lab.claim();
+  lab.claim();
   try {
     lab.machines = ROLES.map((role) => new Machine(lab, role));
     await Promise.all(lab.machines.map((machine) => machine.start()));

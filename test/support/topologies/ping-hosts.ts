@@ -1,9 +1,8 @@
-// Network namespaces for tests that need real interfaces. Their names contain the pid of the test process, and they are removed after the
-// test.
+// Network namespaces for tests that need real interfaces, but no daemon and no world.
 import { execFile, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { RESET_SYSCTLS } from "../../../scripts/default-sysctls.ts";
+import { processLab } from "../lab/process-lab.ts";
 
 const execute = promisify(execFile);
 const PING = fileURLToPath(new URL("../traffic/ping.py", import.meta.url));
@@ -15,36 +14,38 @@ async function run(program: string, ...args: string[]): Promise<string> {
 }
 
 export class Namespaces {
-  readonly #prefix: string;
+  readonly #tag: string;
   readonly #names = new Set<string>();
 
   /** `tag`: at most 3 characters, different for each test file. */
   constructor(tag: string) {
-    this.#prefix = `weft-t${process.pid}${tag}`;
+    this.#tag = tag;
+  }
+
+  #fullName(name: string): string {
+    return processLab().namespaceName(this.#tag + name);
   }
 
   path(name: string): string {
-    return `/run/netns/${this.#prefix}${name}`;
+    return processLab().namespacePath(this.#tag + name);
   }
 
-  async create(name: string): Promise<string> {
-    await run("ip", "netns", "add", `${this.#prefix}${name}`);
+  create(name: string): Promise<string> {
     this.#names.add(name);
-    await this.exec(name, "sh", "-c", `${RESET_SYSCTLS} && ip link set lo up`);
-    return this.path(name);
+    return processLab().addNamespace(this.#tag + name);
   }
 
   ip(name: string, ...args: string[]): Promise<string> {
-    return run("ip", "-n", `${this.#prefix}${name}`, ...args);
+    return run("ip", "-n", this.#fullName(name), ...args);
   }
 
   exec(name: string, ...argv: string[]): Promise<string> {
-    return run("ip", "netns", "exec", `${this.#prefix}${name}`, ...argv);
+    return run("ip", "netns", "exec", this.#fullName(name), ...argv);
   }
 
   /** Creates a veth pair between two namespaces, with both ends up. Both ends are called `name`. */
   async join(one: string, other: string, name: string, addresses: readonly [readonly string[], readonly string[]]): Promise<void> {
-    await this.ip(one, "link", "add", name, "type", "veth", "peer", "name", name, "netns", `${this.#prefix}${other}`);
+    await this.ip(one, "link", "add", name, "type", "veth", "peer", "name", name, "netns", this.#fullName(other));
     for (const [namespace, list] of [
       [one, addresses[0]],
       [other, addresses[1]],
@@ -58,7 +59,7 @@ export class Namespaces {
   /** Sends exactly this many echo requests, and returns how many were answered. Waits two seconds for the last answer. */
   async ping(name: string, destination: string, count: number, intervalS: number): Promise<{ sent: number; received: number }> {
     const program = ["/usr/bin/python3", PING, destination, String(count), String(intervalS)];
-    const child = spawn("ip", ["netns", "exec", `${this.#prefix}${name}`, ...program], { stdio: ["ignore", "pipe", "inherit"] });
+    const child = spawn("ip", ["netns", "exec", this.#fullName(name), ...program], { stdio: ["ignore", "pipe", "inherit"] });
     let output = "";
     child.stdout.setEncoding("utf8").on("data", (text: string) => {
       output += text;
@@ -70,7 +71,7 @@ export class Namespaces {
   }
 
   async remove(name: string): Promise<void> {
-    await run("ip", "netns", "delete", `${this.#prefix}${name}`);
+    await processLab().removeNamespaces([this.#tag + name]);
     this.#names.delete(name);
   }
 

@@ -1,12 +1,29 @@
 // The arithmetic of the benchmarks, because wrong medians and ratios would not be noticed, their list in bench/README.md, and their start.
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { cpSync, mkdtempDisposableSync, readFileSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
-import { judge, summary, TARGETS } from "../../../bench/report.ts";
-import { QUESTIONS } from "../../../bench/run.ts";
+import { beforeAll, describe, expect, it } from "vitest";
+import { p99, summary } from "../../../bench/statistics.ts";
+import type { Target } from "../../../bench/targets.ts";
+import { judge } from "../../../bench/verdicts.ts";
 import { ROOT } from "../../../src/base/paths.ts";
+
+const LIST = `const { QUESTIONS } = await import("./bench/run.ts");
+  const { TARGETS } = await import("./bench/targets.ts");
+  console.log(JSON.stringify({ names: Object.keys(QUESTIONS), targets: TARGETS }));`;
+
+let loaded: { names: string[]; targets: Target[] };
+
+// Another process loads the benchmarks, or this file would need all that their helpers need. It loads a copy, because other tests fill this
+// checkout's build/, which hides a benchmark that needs a download before it has started.
+beforeAll(() => {
+  using clone = mkdtempDisposableSync(join(tmpdir(), "weft-bench-"));
+  for (const name of ["bench", "scripts", "src", "wasm/shared", "test/support", "package.json"])
+    cpSync(join(ROOT, name), join(clone.path, name), { recursive: true });
+  symlinkSync(join(ROOT, "node_modules"), join(clone.path, "node_modules"));
+  loaded = JSON.parse(execFileSync(process.execPath, ["--input-type=module", "--eval", LIST], { cwd: clone.path, encoding: "utf8" }));
+});
 
 describe("summary", () => {
   it.each([
@@ -18,6 +35,15 @@ describe("summary", () => {
   ])("of %j", (values, expected) => {
     expect(summary(values)).toEqual(expected);
   });
+});
+
+it.each([
+  [1, 1],
+  [100, 99],
+  [200, 198],
+  [201, 199],
+])("takes the 99th percentile of 1 to %i by its nearest rank", (count, expected) => {
+  expect(p99(Array.from({ length: count }, (_, n) => count - n))).toBe(expected);
 });
 
 describe("judge", () => {
@@ -48,7 +74,7 @@ describe("judge", () => {
   });
 
   it("knows each target's bound", () => {
-    expect(TARGETS.filter((one) => (one.atLeast === undefined) === (one.atMost === undefined))).toEqual([]);
+    expect(loaded.targets.filter((one) => (one.atLeast === undefined) === (one.atMost === undefined))).toEqual([]);
   });
 });
 
@@ -56,17 +82,11 @@ describe("bench/README.md", () => {
   it("lists each benchmark by its name for --only", () => {
     const [, section = ""] = readFileSync(join(ROOT, "bench/README.md"), "utf8").split("## What is measured\n");
     const listed = [...section.split("\n## ")[0]!.matchAll(/^\| `(\w+)` \|/gm)].map(([, name]) => name);
-    expect(listed).toEqual(Object.keys(QUESTIONS));
+    expect(listed).toEqual(loaded.names);
   });
 });
 
-// Other tests fill this checkout's build/, which hides a benchmark that needs a download before it has started.
 it("loads every benchmark in a checkout without build/", () => {
-  const clone = mkdtempSync(join(tmpdir(), "weft-bench-"));
-  onTestFinished(() => rmSync(clone, { recursive: true }));
-  for (const name of ["bench", "scripts", "package.json"]) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
-  symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
-  const program = 'const { QUESTIONS } = await import("./bench/run.ts"); console.log(Object.keys(QUESTIONS).join())';
-  const output = execFileSync(process.execPath, ["--input-type=module", "--eval", program], { cwd: clone, encoding: "utf8" });
-  expect(output.trim()).toBe(Object.keys(QUESTIONS).join());
+  expect(loaded.names).toEqual(expect.arrayContaining([...new Set(loaded.targets.map(({ question }) => question))]));
+  expect(loaded.names).toContain("tcp");
 });

@@ -430,6 +430,28 @@ describe("tests", () => {
   });
 });
 
+// ── scripts and benchmarks ───────────────────────────────────────────────────────────────────────────────────────────
+
+describe("scripts and benchmarks", () => {
+  it("has scripts that import nothing from test or bench", () => {
+    const all = [".ts", ".mjs", ".cjs"].flatMap((ending) => sources("scripts", ending)).flatMap(importsOf);
+    expect(all.length).toBeGreaterThan(100);
+    expect(all.filter((one) => /^(test|bench)\//.test(one.to)).map(show)).toEqual([]);
+  });
+
+  it("has JavaScript only where Node can't be given TypeScript", () => {
+    const { files: shipped }: { files: string[] } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+    const allowed = [
+      ...shipped,
+      "scripts/check-node.cjs", // checks Node's version
+      "scripts/library-entry.cjs", // is shipped as build/library.entry.cjs
+      "scripts/site/theme/page.js", // runs in browsers
+    ];
+    const written = ["scripts", "bench"].flatMap((folder) => [".js", ".mjs", ".cjs"].flatMap((ending) => sources(folder, ending)));
+    expect(written.filter((file) => !allowed.includes(file))).toEqual([]);
+  });
+});
+
 // ── native ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** The files of its folder that a Rust file uses, as `super::name::`. */
