@@ -28,14 +28,26 @@ export function worldsOf(file: string, seed = ""): WorldName[] {
 const { WEFT_WORLD: wanted, WEFT_WORLD_SEED: seed, WEFT_TEST_KERNEL: kernel } = process.env;
 if (wanted !== undefined && !(wanted in WORLDS)) throw new Error(`WEFT_WORLD is ${wanted}: give one of ${NAMES.join(", ")}`);
 
-/** The world of the current test file. */
+/** Returns the current test file. Null: this is a benchmark that uses the tests' hosts, where vitest has no state. */
+function testPath(): string | null {
+  try {
+    return expect.getState().testPath ?? "";
+  } catch {
+    return null;
+  }
+}
+
+/** The world of the current test file. Benchmarks get the tidy one. */
 export function worldName(): WorldName {
-  return (wanted as WorldName | undefined) ?? worldsOf(relative(ROOT, expect.getState().testPath ?? ""), seed)[0]!;
+  const path = testPath();
+  return (wanted as WorldName | undefined) ?? (path === null ? "tidy" : worldsOf(relative(ROOT, path), seed)[0]!);
 }
 
 /** Reports whether the kernel has BPF for the daemons of the current test file. Without it, they have no fast path. */
 export function hasBpf(): boolean {
-  const file = basename(expect.getState().testPath ?? "");
+  const path = testPath();
+  if (path === null) return true;
+  const file = basename(path);
   if (NEED_BPF.test(basename(file, ".test.ts"))) return true;
   if (kernel !== undefined) return kernel === "1";
   return (
