@@ -150,6 +150,7 @@ export class PathSearch {
     for (const place of [...current, ...(this.#source ? [this.#source] : []), ...places, this.#home]) tcp.heardOf(place);
     if (isStreamHeard) tcp.heardOnStream(nowMs);
     else if (isInDoubt) tcp.test(nowMs);
+    if (this.#source !== null) tcp.heardOnUdp();
     const round = { isBusy, isHeard: session.isHeard };
     if (tcp.needsStream(round)) directory.needStream(streamMember);
     return tcp.tick(nowMs, round);

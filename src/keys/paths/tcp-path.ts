@@ -110,6 +110,11 @@ export class TcpPath {
     this.#activeMs = nowMs;
   }
 
+  /** Something has come by UDP. The first round may only have lacked keys, as on a busy host, so it doesn't decide. */
+  heardOnUdp(): void {
+    this.#isAtStart = false;
+  }
+
   /** The peer may be reached there by UDP. */
   heardOf(place: SocketAddress): void {
     if (place.port === 0 || isNowhere(place) || isStreamAddress(place.address)) return;
