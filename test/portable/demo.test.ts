@@ -50,7 +50,7 @@ it("shows names, a service, encryption, a refusal and the manager's death, and t
     /ping c -> db on b throughout +\d+ answered, none lost/,
   ])
     expect(results).toMatch(result);
-  // The gate has the module.
+  // The gate runs this both ways.
   expect(output).toMatch(existsSync(TCP_MODULE_PATH) ? /HTTP between two programs +200 OK: hello, 10\./ : /has no TCP module: /);
   expect((await fetch(link, { redirect: "manual" })).status).toBeLessThan(400);
   expect(await firstNews(link)).toContain('"reading"');

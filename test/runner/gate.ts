@@ -15,7 +15,7 @@ import { provideTcpToolchain } from "../../scripts/tcp-toolchain.mjs";
 import { LATEST_RELEASE, requireCommit } from "../support/packages/releases.ts";
 import { testAddon } from "./addon-tests.ts";
 import { longestFiles, RECORD, readDurations, writeDurations } from "./durations.ts";
-import { changedDoorFiles, SHIPPED_CADDY_TESTS } from "./gate-extras.ts";
+import { AGAIN_WITH_TCP, changedDoorFiles, SHIPPED_CADDY_TESTS } from "./gate-extras.ts";
 import { needsOf, packagesFor, stagesFor } from "./needs.ts";
 import { durationsPath, runFiles, SHORT } from "./run-files.ts";
 import { filesOf } from "./suites.ts";
@@ -82,7 +82,7 @@ async function main() {
   optimiseLess();
   await provide({ privileged: true, compilers: false, packages: { git: "git" } });
   await step("git history", () => requireCommit(LATEST_RELEASE));
-  const files = [...filesOf("gate"), ...chooseCaddy()];
+  const files = [...new Set([...filesOf("gate"), ...AGAIN_WITH_TCP, ...chooseCaddy()])];
   const needs = files.flatMap(needsOf);
   const rust = provideTcpToolchain();
   rust.catch(() => {}); // its step reports a failure

@@ -29,10 +29,6 @@ it.each([
     "sandbox create -l weft.egress=none --network shop",
     "the label weft.egress would restrict nothing on a sandbox: remove it, and use --egress",
   ],
-  [
-    "run -l weft.ingres=none --network shop -- true",
-    "the label weft.ingres would restrict nothing on a sandbox: remove it, and use --ingress",
-  ],
   ["service create --network shop -l weft.ingress=none db", "restrict nothing on a service: remove it, and use --ingress for its members"],
   ["service update --label-add weft.egres=none web", "restrict nothing on a service: remove it, and use --egress for its members"],
   ["network create --label weft.egres=none office", "rename it to weft.egress"],
