@@ -5,6 +5,7 @@
 //   map entries          have the field's name, but other parsers expect FieldNameEntry
 //   optional fields      lack the mark that their oneof is synthetic
 //   fields               have the names of their JSON form, unless proto/ is read with `keepCase`
+//   reserved numbers     end with the last one, instead of the one after it
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { MethodDefinition, Server, ServiceDefinition, sendUnaryData, UntypedServiceImplementation } from "@grpc/grpc-js";
@@ -99,6 +100,7 @@ function correctMessage(message: IDescriptorProto): void {
     const oneof = field.oneofIndex == null || !Object.hasOwn(field, "oneofIndex") ? undefined : message.oneofDecl?.[field.oneofIndex];
     if (oneof !== undefined && oneof.name === `_${field.name}`) field.proto3Optional = true;
   }
+  for (const range of message.reservedRange ?? []) range.end! += 1;
   for (const nested of message.nestedType ?? []) if (nested.options?.mapEntry !== true) correctMessage(nested);
 }
 

@@ -30,6 +30,9 @@ for file in files.values():
     for message in file.message_type:
         whole = f"{file.package}.{message.name}"
         told[whole] = {}
+        # The library leaves this check to protoc, but Go's makes it.
+        for reserved in message.reserved_range:
+            assert reserved.start < reserved.end, f"{whole} reserves the empty range from {reserved.start} to before {reserved.end}"
         optional = {field.name: field.proto3_optional for field in message.field}
         for field in pool.FindMessageTypeByName(whole).fields:
             is_map = field.message_type is not None and field.message_type.GetOptions().map_entry
