@@ -7,8 +7,8 @@ import { yamlValue } from "../../base/yaml.ts";
 import { DRAFT_FOLDER } from "../../records/compose-start.ts";
 import { type Environment, runProgram } from "../docker-programs.ts";
 import { optionsFor } from "./commands.ts";
-import { type Config, unescaped } from "./config.ts";
-import { exists, isSamePath } from "./files.ts";
+import { type Config, networkKeysOf, unescaped } from "./config.ts";
+import { bytesFor, exists, isSamePath } from "./files.ts";
 import type { Invocation } from "./invocation.ts";
 import { shellPrefix, variablesNamedIn } from "./shell-variables.ts";
 import { documentsOf, filesIn, lastValue, variableFiles } from "./without-compose.ts";
@@ -26,6 +26,7 @@ export interface Resolved {
 /** A file, or the text that stands in for one. */
 export type Source = string | { readonly text: string };
 
+const MADE_UP = "weft-asking";
 const PROGRAMS = [["docker", "compose"], ["docker-compose"]] as const;
 /** What Compose prints besides its errors. */
 const NO_ERROR = /level=warning|^WARN|^\s*(Container|Network|Volume|Image) \S+\s+\w+\s*$|^\S+ \S+\s+\.\.\. (done)?\s*$|^\s*$/;
@@ -47,10 +48,10 @@ class DraftFolder {
   #count = 0;
 
   /** Returns the new file's path. */
-  add(text: string): string {
+  add(content: string | Buffer): string {
     this.#path ??= mkdtempSync(join(tmpdir(), DRAFT_FOLDER));
     const path = join(this.#path, `${this.#count++}.yaml`);
-    writeFileSync(path, text);
+    writeFileSync(path, content);
     return path;
   }
 
@@ -144,7 +145,19 @@ export class Compose {
   /** Returns the files as Compose resolves them, and the options with which it has read them. */
   async config(sources: readonly Source[], services: readonly string[]): Promise<{ config: Config; profiles: string[] }> {
     const [text, profiles] = await this.#inProfiles(sources, this.isFirst ? ["config"] : ["config", "--format", "json"], services);
-    return { config: (this.isFirst ? yamlValue(text) : JSON.parse(text)) as Config, profiles };
+    const config = (this.isFirst ? yamlValue(text) : JSON.parse(text)) as Config;
+    if (this.isFirst || profiles.length > 0) return { config, profiles };
+    // If even that fails, the networks of other profiles stay as they are.
+    const others = await this.#allNetworks(sources).catch(() => ({}));
+    return { config: { ...config, networks: { ...others, ...config.networks } }, profiles };
+  }
+
+  /** Returns the networks of all profiles without activating any. A made-up service uses them, or else Compose would leave them out. */
+  async #allNetworks(sources: readonly Source[]): Promise<Config["networks"]> {
+    const networks = [...new Set(Object.values((await this.#unresolved(sources)).services).flatMap(networkKeysOf))];
+    const text = JSON.stringify({ services: { [MADE_UP]: { image: "none", networks } } });
+    const config: Config = JSON.parse(await this.run([...sources, { text }], ["config", "--format", "json", MADE_UP]));
+    return config.networks;
   }
 
   /** Reads the project's files as they are now. */
@@ -154,9 +167,9 @@ export class Compose {
 
   /** Has Compose resolve the `environment` of a made-up service, and returns the variables that get a value. */
   async #environment(environment: readonly string[] | Readonly<Record<string, string>>): Promise<Map<string, string>> {
-    const text = JSON.stringify({ services: { asking: { image: "none", environment } } });
+    const text = JSON.stringify({ services: { [MADE_UP]: { image: "none", environment } } });
     const { config } = await this.config([{ text }], []);
-    const values = Object.entries(config.services.asking?.environment ?? {});
+    const values = Object.entries(config.services[MADE_UP]?.environment ?? {});
     return new Map(values.flatMap(([name, value]) => (value === null ? [] : [[name, unescaped(String(value))]])));
   }
 
@@ -170,7 +183,7 @@ export class Compose {
     const drafts = new DraftFolder();
     try {
       const present = variableFiles(this.invocation.folder, this.invocation.envFiles).filter(exists);
-      const envFiles = present.map((path) => (isSamePath(path, envFile) ? drafts.add(text) : path));
+      const envFiles = present.map((path) => (isSamePath(path, envFile) ? drafts.add(bytesFor(path, text)) : path));
       return await this.with({ envFiles }).variables(names);
     } finally {
       drafts.remove();
@@ -184,8 +197,8 @@ export class Compose {
   }
 
   /** Returns the merged files with their variables. */
-  async #unresolved(): Promise<Config> {
-    return yamlValue(await this.run(this.invocation.files, ["--profile", "*", "config", "--no-interpolate"])) as Config;
+  async #unresolved(sources: readonly Source[] = this.invocation.files): Promise<Config> {
+    return yamlValue(await this.run(sources, ["--profile", "*", "config", "--no-interpolate"])) as Config;
   }
 
   /** Returns the variables that a part of the project's files uses, and that aren't set. */

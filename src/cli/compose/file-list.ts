@@ -34,8 +34,9 @@ export function fileListOf(
   };
 }
 
-/** The value follows the first group, and is the second, third or fourth. */
-const ASSIGNMENT = /^(\ufeff?[ \t]*(?:export[ \t]+)?COMPOSE_FILE[ \t]*=[ \t]*)(?:"([^"\r\n]*)"|'([^'\r\n]*)'|(.*?)(?=[ \t]+#|[ \t]*$))/gm;
+/** The value follows the first group, and is the second, third or fourth. In a file that isn't UTF-8, a byte order mark is three characters. */
+const ASSIGNMENT =
+  /^((?:\ufeff|\xef\xbb\xbf)?[ \t]*(?:export[ \t]+)?COMPOSE_FILE[ \t]*=[ \t]*)(?:"([^"\r\n]*)"|'([^'\r\n]*)'|(.*?)(?=[ \t]+#|[ \t]*$))/gm;
 
 /** Returns the text of the variables' file with another value. Its quotes and comments stay. */
 function withValue(text: string, change: (value: string) => string): string {

@@ -74,13 +74,15 @@ export function readAnyText(path: string): string | null {
   return bytes?.toString(losslessEncoding(bytes)) ?? null;
 }
 
+/** The reverse of `readAnyText`: returns the bytes that this file would have with the text. */
+export const bytesFor = (path: string, text: string): Buffer => Buffer.from(text, losslessEncoding(readBytes(path)));
+
 /**
  * A full disk or a crash leaves the old file. `text` null: removes it. `like`: a file whose owner a new one gets, so that it stays the
  * user's after sudo.
  */
 export function writeText(given: string, text: string | null, like: string): void {
   if (text === readAnyText(given)) return;
-  const encoding = losslessEncoding(readBytes(given));
   const path = realPath(given);
   const old = existsSync(path) ? statSync(path) : undefined;
   const draft = join(dirname(path), `.${basename(path)}.new`);
@@ -91,7 +93,7 @@ export function writeText(given: string, text: string | null, like: string): voi
   };
   try {
     if (text === null) rmSync(path, { force: true });
-    else replaceFileSync(path, Buffer.from(text, encoding), { mode: old?.mode, flush: true, draft, prepare });
+    else replaceFileSync(path, bytesFor(given, text), { mode: old?.mode, flush: true, draft, prepare });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "EACCES") throw forbidden(`you can't write ${given}: run this command with sudo`);
     throw cannotWrite(given, error);

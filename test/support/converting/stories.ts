@@ -122,10 +122,22 @@ export function convertingStories(suite: Suite): void {
     expect(await shop.must("docker exec across-api-1 wget -qO- http://cache:6379/")).toBe("hello");
   });
 
+  it("converts the network of an unused profile that Compose can't load yet, and takes that back", async () => {
+    const file = `services:
+      web: { image: nginx }
+      monitor: { image: redis, profiles: [watch], networks: [watch], env_file: [monitor.env] }\nnetworks: { watch: {} }\n`;
+    const shop = await start("unloadable", { "compose.yaml": file }, "docker compose up -d");
+    const found = await shop.files();
+    await shop.must(`${CONVERT} && ${UNDO}`);
+    expect(await shop.files()).toBe(found);
+    await shop.must(`${CONVERT} && touch monitor.env && docker compose --profile watch up -d`);
+    expect([await shop.driver(), await shop.driver("watch")]).toEqual(["weft", "weft"]);
+  });
+
   it("accepts the encodings that Compose accepts, and changes no other byte", async () => {
     const file = `services:\n  web: { image: nginx, env_file: web.env, environment: { CITY: "\${CITY}" } }\n`;
     const saving = [
-      "printf '# f\\374r\\nCITY=Z\\374rich\\nCOMPOSE_FILE=compose.yaml\\n' | tee web.env > .env",
+      "printf '\\357\\273\\277# f\\374r\\nCITY=Z\\374rich\\nCOMPOSE_FILE=compose.yaml\\n' | tee web.env > .env",
       "iconv -t utf-16 plain > compose.yaml",
     ];
     const shop = await start("latin", { plain: file }, `${saving.join(" && ")} && docker compose up -d`);

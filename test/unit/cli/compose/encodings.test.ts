@@ -44,6 +44,16 @@ it("reads .env with a mark or Latin-1, and drops no byte from a value", () => {
   expect(variablesInFile(latin)).toEqual({ A: "inter\ufffdnet", B: "\ufffd", C: "1" });
 });
 
+it("finds COMPOSE_FILE after a byte order mark in a .env that isn't UTF-8", () => {
+  const variables = (more: string): Buffer => Buffer.from(`\xef\xbb\xbfCOMPOSE_FILE=a.yml${more}\r\nP=gr\xfc\xdfe\r\n`, "latin1");
+  const folder = temporaryFolder();
+  const files = [saved("a.yml", Buffer.from(YAML), folder), join(folder, "b.yml")];
+  const envFile = saved(".env", variables(""), folder);
+  const target = { ...targetAt(files[1]!, files), list: fileListOf({ folder, envFiles: [] }, {})! };
+  writeDraft(amendment(folder, target, [[["name"], "shop"]]));
+  expect(readFileSync(envFile)).toEqual(variables(":b.yml"));
+});
+
 it.each<BufferEncoding>(["utf8", "latin1"])("only changes COMPOSE_FILE in a .env in %s, and restores it", (encoding) => {
   const variables = (more: string): Buffer => Buffer.from(`# für\r\nCOMPOSE_FILE=a.yml${more} # \x85ÿ\r\nKEY=Ã©ä\r\n`, encoding);
   const folder = temporaryFolder();
