@@ -110,7 +110,7 @@ const CASES = [
   ["the manager dies while a service is created", MANAGER, SERVICE],
   ["a worker dies while a service is created", WORKER, SERVICE],
 ] as const;
-/** `npm run nightly` has all cases, with a death at each write. `npm test` has two, with one each. */
+/** `npm run nightly` has all cases, with a death at each write. The gate has two, with one each. */
 const KILLS = process.env.WEFT_KILLS === undefined ? 1 : Number.POSITIVE_INFINITY;
 
 it.each(KILLS === 1 ? CASES.slice(0, 2) : CASES)("keeps what was acknowledged when %s", { timeout: 600_000 }, async (_, victim, change) => {

@@ -1,4 +1,4 @@
-// The core between hosts, with real traffic and few tools, so that `npm test` can run it anywhere. Two daemons form a cluster over gRPC.
+// The core between hosts, with real traffic and few tools, so that it runs without root. Two daemons form a cluster over gRPC.
 // A third has the kernel's VXLAN device as its peer.
 // @needs namespaces
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";

@@ -1,4 +1,4 @@
-// How many seconds each test file outside test/nightly takes in the gate, on two cores and beside other files. The record decides which
+// How many seconds each test file of the gate takes, on two cores and beside other files. The record decides which
 // files `npm test` runs (suites.ts), and which start first. Each gate writes build/durations.json, which can replace it.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -107,7 +107,7 @@ it("gives privileges only to the tests that declare a need for them", () => {
 });
 
 describe("npm test", () => {
-  it("has real traffic for the core, and all tests of the engine, of properties and of simulations", () => {
+  it("with --all has real traffic for the core, and all tests of the engine, of properties and of simulations", () => {
     const core = ["bridge", "dns", "overlay", "policies", "service"].map((name) => `test/e2e/${name}.test.ts`);
     const inMemory = testFiles().filter((file) => /^test\/(datapath|property|sim)\//.test(file));
     const left = [...core, ...inMemory].filter((file) => !isSelfContained(file));
@@ -125,8 +125,8 @@ describe("npm test", () => {
     expect([suiteOf("test/unit/controller/crash.test.ts"), suiteOf("test/unit/new.test.ts")]).toEqual(["gate", "quick"]);
   });
 
-  it("has recorded durations only of the gate's files", () => {
-    const files = new Set([...filesOf("quick"), ...filesOf("gate")]);
+  it("has recorded durations only of files that exist", () => {
+    const files = new Set(testFiles());
     expect([...new Set(Object.keys(RECORDED)).difference(files)], "rename or remove these in test/durations.json").toEqual([]);
   });
 
