@@ -70,8 +70,8 @@ describe.each([
     await windows.must([...weft, "network", "create", "--internal", "lab"], options);
     expect(await windows.must([...weft, "network", "ls"], options)).toContain("lab");
 
-    windows.write(`${options.cwd}\\program.ts`, LIBRARY_PROGRAM);
-    expect(await windows.must([...node, "program.ts"], options)).toContain("kept");
+    windows.write(`${options.cwd}\\program.mjs`, LIBRARY_PROGRAM);
+    expect(await windows.must([...node, "program.mjs"], options)).toContain("kept");
   });
 
   it("installs weft-cli, whose command runs", async () => {

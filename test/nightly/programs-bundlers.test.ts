@@ -56,7 +56,7 @@ let project: WebProject;
 
 beforeAll(async () => {
   project = await WebProject.create();
-  project.write("lab.ts", LAB);
+  project.write("lab.mjs", LAB);
   project.write("main.mjs", 'import { lab } from "./lab.mjs";\nlab().then(console.log);');
   project.write("app/route.js", 'import { lab } from "../lab.mjs";\nexport const GET = async () => new Response(await lab());');
 });

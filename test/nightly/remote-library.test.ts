@@ -54,9 +54,9 @@ test("the examples of version 0.3.0 pass, and tsc accepts them", async () => {
   const [partition, create] = programsOf(execFileSync("git", ["show", "16d71a77:docs/api.md"], { cwd: ROOT, encoding: "utf8" }));
   writeFileSync(join(project.folder, "partition.test.ts"), partition!);
   // Its time limit is for an idle machine.
-  for (const name of ["create.ts", "create.mts"]) writeFileSync(join(project.folder, name), create!.replace("10_000", "100_000"));
+  for (const name of ["create.mjs", "create.mts"]) writeFileSync(join(project.folder, name), create!.replace("10_000", "100_000"));
   for (const _ of ["creates", "finds"])
-    expect(await laptop.execute(inProject(process.execPath, "create.ts"))).toEqual({ code: 0, stdout: "", stderr: "" });
+    expect(await laptop.execute(inProject(process.execPath, "create.mjs"))).toEqual({ code: 0, stdout: "", stderr: "" });
 
   for (const [name, ...flags] of [["db"], ["web", "-p", "8080:8080"]] as const) {
     const shop = [process.execPath, join(ROOT, "test/support/manual/shop.mjs"), name];

@@ -117,9 +117,9 @@ export class ManagedProject {
   }
 
   async expectLibraryToWork(): Promise<void> {
-    writeFileSync(join(this.path, "program.ts"), LIBRARY_PROGRAM);
+    writeFileSync(join(this.path, "program.mjs"), LIBRARY_PROGRAM);
     // With Plug'n'Play, only a Node that Yarn starts finds packages.
     const node = this.#manager === "yarn" ? ["yarn", "node"] : ["node"];
-    expect(await this.must([...node, "program.ts"])).toContain("kept");
+    expect(await this.must([...node, "program.mjs"])).toContain("kept");
   }
 }
