@@ -96,7 +96,7 @@ export function installationJourney(
   it("adds a second host, and survives a reboot", async () => {
     const b = await server("b");
     await a.must("weft cluster init");
-    await joinCluster(a, b, "");
+    await joinCluster(a, b, "--deploy");
     await compose(a, "down");
     const shared = SHOP.replace(HOST_ONLY, CLUSTER).replace("services:\n", "$&  db: { image: postgres }\n").replace(":443", ":443,db:5432");
     for (const machine of [a, b]) await machine.write("shop/compose.yaml", shared);
