@@ -34,7 +34,7 @@ export function fileListOf(
   };
 }
 
-/** The value follows the first group, and is the second, third or fourth. In a file that isn't UTF-8, a byte order mark is three characters. */
+/** The value follows the first group, and is the second, third or fourth. In Latin-1, a byte order mark is three characters. */
 const ASSIGNMENT =
   /^((?:\ufeff|\xef\xbb\xbf)?[ \t]*(?:export[ \t]+)?COMPOSE_FILE[ \t]*=[ \t]*)(?:"([^"\r\n]*)"|'([^'\r\n]*)'|(.*?)(?=[ \t]+#|[ \t]*$))/gm;
 
