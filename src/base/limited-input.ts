@@ -8,7 +8,8 @@ const PART_BYTES = 64 * 1024;
 /** Null: the file has more than `bytesMax`. Throws if it can't be read. */
 export function readUpTo(path: string, bytesMax: number): Buffer | null {
   using file = openFile(path, "r");
-  const [part, parts] = [Buffer.allocUnsafe(PART_BYTES), [] as Buffer[]];
+  const part = Buffer.allocUnsafe(PART_BYTES);
+  const parts: Buffer[] = [];
   for (let bytes = 0; bytes <= bytesMax;) {
     const count = readSync(file.fd, part);
     if (count === 0) return Buffer.concat(parts);

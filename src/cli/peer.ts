@@ -65,7 +65,8 @@ async function readKeys(session: CliSession, flag: string, path: string | undefi
 
 async function add(session: CliSession, address: string, flags: AddFlags): Promise<void> {
   if (flags.keyFile !== undefined && flags.saFile !== undefined) throw new UsageError("use --key-file or --sa-file, not both");
-  const [keyFile, saFile] = [await readKeys(session, "--key-file", flags.keyFile), await readKeys(session, "--sa-file", flags.saFile)];
+  const keyFile = await readKeys(session, "--key-file", flags.keyFile);
+  const saFile = await readKeys(session, "--sa-file", flags.saFile);
   try {
     const { peer } = await session.client.call("staticPeer", "Add", {
       address,

@@ -28,7 +28,7 @@ function tagsIn(document: Document, node: unknown = document.contents): Tags {
 
 /**
  * Returns a value without the keys that have one of the `removing` tags. From compose-go 2.18 on, that includes KEY and KEY=VALUE in a
- * list. Older versions keep those, but an allowlist that may be gone mustn't count.
+ * list. Weft follows that with every Compose, so that it never counts an allowlist that Compose may have removed.
  */
 function without(value: unknown, tags: Tags, removing: readonly string[]): unknown {
   if (tags.size === 0 || typeof value !== "object" || value === null) return value;

@@ -150,7 +150,9 @@ export class MembersClient {
     const signal = AbortSignal.timeout(answerMs);
     const call = request(`${url}/v3/${method}`, {
       method: "POST",
-      ...{ ca: authority, cert: certificate, key },
+      ca: authority,
+      cert: certificate,
+      key,
       agent: false,
       checkServerIdentity: (_name, shown) => checkServerIdentity(host, shown),
       signal,

@@ -42,7 +42,9 @@ it("leaves the namespaces of a lab whose name begins with its own", async () => 
   await expect(lab.addNamespace("more-a")).rejects.toThrow("already exists");
   await lab.removeNamespaces(["more-a"]);
   await lab.tearDown();
-  expect([own, lab.folder, foreign].map((path) => existsSync(path))).toEqual([false, false, true]);
+  expect(existsSync(own)).toBe(false);
+  expect(existsSync(lab.folder)).toBe(false);
+  expect(existsSync(foreign)).toBe(true);
 });
 
 it("ends no process that it hasn't started, even if that has the pid of an earlier one", async () => {
@@ -54,7 +56,8 @@ it("ends no process that it hasn't started, even if that has the pid of an earli
   appendFileSync(join(lab.folder, "processes"), `${foreign.pid} 1\n`);
   lab.kill(foreign.pid);
   await lab.tearDown();
-  expect([own, foreign].map(isRunning)).toEqual([false, true]);
+  expect(isRunning(own)).toBe(false);
+  expect(isRunning(foreign)).toBe(true);
 });
 
 it("refuses a folder that isn't a lab's", async () => {
@@ -75,7 +78,8 @@ it("leaves a name to its owner, which removes its lab at a signal", async () => 
   owner.kill("SIGTERM");
   expect(await exited).toEqual([143, null]);
   await ended(program);
-  expect([lab.folder, lab.namespacePath("a")].filter((path) => existsSync(path))).toEqual([]);
+  expect(existsSync(lab.folder)).toBe(false);
+  expect(existsSync(lab.namespacePath("a"))).toBe(false);
 });
 
 it.each([
