@@ -40,6 +40,12 @@ const areFilesNamed = !whole && words.every((word) => word.endsWith(".test.ts") 
 const isStrict = process.env.WEFT_TEST_STRICT === "1";
 const tally = new Tally();
 
+/** vitest answers an unknown option with a stack trace. */
+function refuseUnknownOption(error: StepError): never {
+  const [, option] = /Unknown option `(.*?)`/.exec(error.output) ?? [];
+  throw option === undefined ? error : new StepError(`neither npm test nor vitest has the option ${option}: see \`npm test -- --help\``);
+}
+
 /**
  * Returns the test files to run.
  * @returns below ROOT
@@ -50,7 +56,7 @@ async function chosenFiles(): Promise<string[]> {
   if (areFilesNamed) return words.map(normalize).map(withSlashes);
   const list = join(ROOT, `build/test-files-${process.pid}.json`);
   try {
-    await run([process.execPath, VITEST, "list", ...words, "--filesOnly", `--json=${list}`]);
+    await run([process.execPath, VITEST, "list", ...words, "--filesOnly", `--json=${list}`]).catch(refuseUnknownOption);
     const found: { file: string }[] = existsSync(list) ? JSON.parse(readFileSync(list, "utf8")) : [];
     if (found.length === 0) throw new StepError(`"${words.join(" ")}" selects no test: give a file or a folder below test/`);
     const files = found.map(({ file }) => withSlashes(relative(ROOT, file)));
