@@ -245,7 +245,7 @@ export function clusterHandlers(
       await cluster.readFirewall?.();
       const joined = status();
       const ofProjects = ofHost().flatMap(({ code, phrase }) =>
-        ["project-clash", "project-not-joined"].includes(code) ? render(phrase) : [],
+        ["project-waiting", "project-not-joined"].includes(code) ? render(phrase) : [],
       );
       return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings, ...ofProjects] }, existed };
     },

@@ -58,8 +58,8 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
   async CheckPorts(request) {
     return { closing: await conversionsOf(projects).closingPorts(request) };
   },
-  async CheckId({ name }) {
-    return projects.checkId(name);
+  async PreviewShare({ name }) {
+    return projects.previewShare(name);
   },
   async PreviewData(request) {
     return { ...projects.previewData(request), host: nodeName };

@@ -1,6 +1,8 @@
 // The cluster's rows of projects, claims and owners (src/projects), as this host sees and changes them.
 
 import { isDeepStrictEqual } from "node:util";
+import { unavailable } from "../base/errors.ts";
+import { ifPreviousManager } from "../previous-release/cluster.ts";
 import { withDummyPasswords } from "../previous-release/dummy-password.ts";
 import { OWNER_PREFIX, type Owners, ownerKey } from "../projects/data-records.ts";
 import { CLAIM_PREFIX, type Claim, claimKey, PROJECT_PREFIX, type Project, projectIn, projectKey } from "../projects/records.ts";
@@ -51,9 +53,15 @@ export class ClusterProjectRows implements ProjectRows {
     return new Map(this.#rows(OWNER_PREFIX).map(([key, row]) => [projectIn(key), row as Owners]));
   }
 
-  hasUnreadableClaim(project: string): boolean {
-    const prefix = claimKey(project, "");
-    return [...(this.#options.agent()?.replica.unreadable.keys() ?? [])].some((key) => key.startsWith(prefix));
+  async createOwners(project: string, owners: Owners): Promise<void> {
+    const agent = this.#options.agent();
+    const key = ownerKey(project);
+    if (!agent?.isConnected) throw unavailable("no manager of the cluster answers");
+    if (agent.replica.unreadable.has(key)) throw unavailable(`the cluster's row ${key} is damaged`);
+    const creation = this.#options.call((link) => link.changeProject({ key, before: null, after: owners as Json }), true);
+    if ((await creation.catch(ifPreviousManager)) === null) return;
+    await agent.known(({ projectRows }) => projectRows.has(key));
+    if (!agent.replica.projectRows.has(key)) throw unavailable("the manager's answer hasn't arrived");
   }
 
   setOwners(project: string, owners: Owners | null): Promise<void> {

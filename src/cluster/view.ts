@@ -190,9 +190,10 @@ export interface ProjectRows {
   projects(): ReadonlyMap<string, Project | null>;
   /** Of all hosts, including this one. */
   claims(): readonly { readonly project: string; readonly claim: Claim }[];
-  hasUnreadableClaim(project: string): boolean;
   /** By the project's name. A row that can't be read is missing, and is then written again from the roles in the claims. */
   owners(): ReadonlyMap<string, Owners>;
+  /** For any host. Resolves when the project has a row, which is another host's if that was first. Rejects with UNAVAILABLE. */
+  createOwners(project: string, owners: Owners): Promise<void>;
   /** Like `setProject`. */
   setOwners(project: string, owners: Owners | null): Promise<void>;
   /** Null removes this host's claim. */

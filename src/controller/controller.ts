@@ -35,7 +35,6 @@ import { removeLeased } from "./calls/leased.ts";
 import { ALLOWLISTS, NAMES, NETWORKS, PEERS, POLICIES, ROUTES, SANDBOXES, SERVICES } from "./calls/objects.ts";
 import { joinAgain } from "./changes/endpoints/host.ts";
 import { ensurePredefined } from "./changes/networks/predefined.ts";
-import { inheritSharing } from "./changes/projects/sharing.ts";
 import { removeUnusedTransient, removeWhenEnded } from "./changes/sandboxes/transient.ts";
 import { brokenWarnings } from "./plan/broken-interfaces.ts";
 import { keyObstacleWarnings } from "./plan/key-obstacles.ts";
@@ -63,9 +62,8 @@ import { http3Notes, natWarnings } from "./views/firewalls.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
 import { withAllEndpoints } from "./views/networks.ts";
 import { oneOffWarnings } from "./views/one-offs.ts";
-import { dataNotes, dataWarnings } from "./views/project-data/data-warnings.ts";
-import { idDiagnostics } from "./views/project-data/id-warnings.ts";
-import { sharingNotes, sharingWarnings } from "./views/project-data/sharing-warnings.ts";
+import { dataWarnings } from "./views/project-data/data-warnings.ts";
+import { membershipDiagnostics } from "./views/project-data/membership-warnings.ts";
 import { projectNotes } from "./views/project-notes.ts";
 import { routeNotes, routeWarnings } from "./views/range-routes.ts";
 import { countObjects } from "./views/sandboxes.ts";
@@ -95,7 +93,6 @@ export async function openController(options: ControllerOptions): Promise<CnmCon
   const names = withMachines(options.names, () => context);
   const context = createContext({ ...options, names }, state, memberChanged, yieldsToOthers, createRangeRoutes);
   await projectsOf(context).load(options.store);
-  inheritSharing(context);
   return new CnmController(context);
 }
 
@@ -286,8 +283,7 @@ export class CnmController {
       ...keyObstacleWarnings(this.#context),
       ...pluginWarnings(this.#context),
       ...dataWarnings(this.#context),
-      ...sharingWarnings(this.#context),
-      ...idDiagnostics(this.#context).filter(({ severity }) => severity !== "note"),
+      ...membershipDiagnostics(this.#context).filter(({ severity }) => severity !== "note"),
       ...allLabelWarnings(this.#context),
       ...oneOffWarnings(this.#context),
       ...(keys?.warnings ?? []),
@@ -311,14 +307,7 @@ export class CnmController {
 
   /** What may look like a fault to the administrator, but needs no action. */
   notes(): readonly Diagnostic[] {
-    const idNotes = idDiagnostics(this.#context).filter(({ severity }) => severity === "note");
-    return [
-      ...routeNotes(this.#context),
-      ...http3Notes(this.#context),
-      ...projectNotes(this.#context),
-      ...idNotes,
-      ...dataNotes(this.#context),
-      ...sharingNotes(this.#context),
-    ];
+    const membershipNotes = membershipDiagnostics(this.#context).filter(({ severity }) => severity === "note");
+    return [...routeNotes(this.#context), ...http3Notes(this.#context), ...projectNotes(this.#context), ...membershipNotes];
   }
 }

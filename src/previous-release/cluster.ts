@@ -1,5 +1,5 @@
 // What a cluster needs while it may have hosts of 0.7.0.
-import { forbidden, unavailable } from "../base/errors.ts";
+import { forbidden, unavailable, WeftError } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { awaitsUpgrade, PREVIOUS_RELEASE, type WithFeatures } from "./hosts.ts";
 
@@ -11,6 +11,12 @@ export const NEEDS_OF_PREVIOUS_RELEASE = { "tcp-fallback": `all its hosts need W
 
 /** Without this in the answer to BeginFault, a manager of 0.7.0 refuses faults that reset connections. */
 export const BEGIN_FAULT_FIELDS = { supportsReset: true };
+
+/** For the `catch` of a worker that creates a project's row, which 0.7.0 doesn't allow. Its copy of the rows then decides alone. */
+export function ifPreviousManager(error: unknown): null {
+  if (error instanceof WeftError && error.message.includes("projects are changed only on managers")) return null;
+  throw error;
+}
 
 interface Rows {
   /** The protocol that all hosts need. 0: hosts of 0.7.0 can still join. */

@@ -27,8 +27,6 @@ export interface ListedContainer extends ComposeNames {
   /** Weft's networks. Empty: it is on none, or has never started. */
   readonly networks: readonly Id[];
   readonly isRunning?: boolean;
-  /** Whether it is on a network with `ipam: { driver: weft }` that no container has used yet. */
-  readonly awaitsNetwork?: boolean;
   /** Where it has data (data/mounts.ts), as a path in the container. Absent: it has none. */
   readonly dataPath?: string;
   /** See `DataFound`. */
@@ -37,8 +35,7 @@ export interface ListedContainer extends ComposeNames {
   readonly copies?: string;
   /** The names of its Compose files, if it has the label `weft.copies`. The last one that has the label decides. */
   readonly copiesFiles?: readonly string[];
-  /** The names and paths in its label `weft.domain`. Absent: that can't be read. */
-  readonly domains?: readonly string[];
+  readonly hasDomain?: boolean;
   readonly hasReadOnlyMount?: boolean;
   /** The values of the label `weft-project-id` on its project's networks. */
   readonly projectIds?: readonly string[];

@@ -20,8 +20,6 @@ export interface Ask extends ServiceClaim {
   readonly isShared: boolean;
   /** Whether it can have domains and published ports. On its own networks, every host can. */
   readonly mayDeploy: boolean;
-  /** Set for this host's if it is a member of a project with an id. */
-  readonly isOfMember?: boolean;
 }
 
 export interface LiveService {

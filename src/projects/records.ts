@@ -59,9 +59,6 @@ const serviceClaim = row({
 /** What the containers of one service of a Compose file ask for on one host, or a container outside of Compose. */
 export type ServiceClaim = Readonly<z.infer<typeof serviceClaim>>;
 
-/** A host's role for a service with data (data/hosts.ts). `since`: when its running copy started. */
-const copy = row({ name: text, role: text, since: time.exactOptional() });
-
 /** A restricted domain in the label of a container that may not run. */
 const awaitedPlace = row({
   /** Outside of Compose, the container's name. */
@@ -91,8 +88,7 @@ const claim = row({
   /** Set if their engine lists stopped containers. Otherwise only running ones count. */
   isListed: z.literal(true).exactOptional(),
   services: z.array(serviceClaim).max(CLAIM_LIMITS.services),
-  copies: z.array(copy).max(CLAIM_LIMITS.services).exactOptional(),
-  /** Absent: it has no container on the cluster's networks, or version 0.5.0 has stored it. */
+  /** Absent: it has no container on the cluster's networks. */
   data: claimedData.exactOptional(),
   /** Doors keep these closed until a service has them. A project that has never started has a claim with nothing else. */
   awaited: z.array(awaitedPlace).max(CLAIM_LIMITS.services).exactOptional(),
@@ -138,8 +134,6 @@ export type SeenService = Readonly<z.infer<typeof seenService>>;
 const project = row({
   networks: z.array(keptNetwork).default([]),
   services: z.array(keptService).default([]),
-  /** Only on hosts: the domains that this host last had on the cluster's networks, by Compose's name. See deployments.ts. */
-  domains: z.record(z.string(), z.array(z.string())).exactOptional(),
   /** Only on hosts, and only if a policy is for one of them: the services that it has had. */
   seen: z.array(seenService).exactOptional(),
   /** Only in rows: why a manager couldn't set up a service, by `giverOf`. */
@@ -149,8 +143,8 @@ export type Project = Readonly<z.infer<typeof project>>;
 
 export const NO_PROJECT: Project = { networks: [], services: [] };
 
-export const isEmptyProject = ({ networks, services, domains = {}, refusals = {}, seen = [] }: Project): boolean =>
-  networks.length + services.length + seen.length + Object.keys({ ...domains, ...refusals }).length === 0;
+export const isEmptyProject = ({ networks, services, refusals = {}, seen = [] }: Project): boolean =>
+  networks.length + services.length + seen.length + Object.keys(refusals).length === 0;
 
 /** Each function throws an error that names the invalid field. */
 export const readClaim = (value: unknown): Claim => readBy(claim, value);

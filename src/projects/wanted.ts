@@ -10,7 +10,6 @@ import { isDeepStrictEqual } from "node:util";
 import type { WeftError } from "../base/errors.ts";
 import { shellWord } from "../base/shell-word.ts";
 import { compareText } from "../base/text.ts";
-import { RENAME_CAUTION } from "../diagnostics/recreate.ts";
 import { accessOf, isRestricted } from "../net/access.ts";
 import { type Domain, domainSpec, domainsOver, domainText, isSamePlace } from "../net/domain.ts";
 import { hasPasswords, isGuarded, isNamesake } from "../records/domains.ts";
@@ -190,12 +189,11 @@ class Planner {
       const counts = (one: Ask): boolean => one.mayDeploy || (live?.hosts.has(one.host) ?? false);
       if (agrees(ask) || !ask.domains?.length || !others.some(counts)) return true;
       const [theirs, own, hosts] = [present.map(domainText), ask.domains.map(domainText), others.map(({ hostName }) => hostName).sort()];
-      const forMember = ". If this is a staging copy, give it another id instead";
-      const forCopy = `, or give this copy another name, with \`name:\` or \`-p\`. ${RENAME_CAUTION}`;
+      const toSeparate = `. If this is a staging copy, run \`weft project separate ${shellWord(ask.project)}\` on ${ask.hostName} instead`;
       this.#diverged.add(ask);
       this.#refuse(
         [ask],
-        `service ${name} serves ${theirs.join(" and ")} on ${hosts.join(" and ")}, but this copy asks for ${own.join(" and ")}, so it gets no visitors: deploy the same file there${ask.isOfMember ? forMember : forCopy}`,
+        `service ${name} serves ${theirs.join(" and ")} on ${hosts.join(" and ")}, but this copy asks for ${own.join(" and ")}, so it gets no visitors: deploy the same file there${ask.composeName === undefined ? "" : toSeparate}`,
       );
       return false;
     });

@@ -1,4 +1,4 @@
-// A project's id is a label of its networks. Hosts that have the same name and id run one project (src/projects/data).
+// A project's id is a label of its networks. A copy with another id than the cluster's project is separate (src/projects/data).
 
 export const ID_LABEL = "weft-project-id";
 

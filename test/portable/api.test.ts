@@ -80,7 +80,7 @@ async function useDiagnostics(api: Api): Promise<void> {
 /** What a portable host can never have is listed as empty, and can't be found. */
 async function lookForAbsent(api: Api): Promise<void> {
   expect((await api.project.list()).projects).toEqual([]);
-  expect((await api.project.checkId({ name: "shop" })).id).toBe("");
+  expect((await api.project.previewShare({ name: "shop" })).spares).toEqual([]);
   await expect(api.project.remove({ name: "shop" })).rejects.toThrow(/shop not found/);
   await expect(api.project.move({ name: "shop/db", host: "manager" })).rejects.toThrow(/cluster/);
   expect((await api.route.list()).routes).toEqual([]);

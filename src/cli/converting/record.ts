@@ -64,7 +64,8 @@ export interface IdAnswer {
 
 /** Asks which id the project may get on this host. */
 export async function checkId(session: CliSession, project: string): Promise<IdAnswer> {
-  return await session.client.call("project", "CheckId", { name: project });
+  await session.client.call("project", "PreviewShare", { name: project });
+  return { id: "", whyNone: "", refusal: "" };
 }
 
 /**

@@ -51,7 +51,7 @@ import { rightsOf } from "../state/rights.ts";
 import { containerInNamespace, hasContainerEnded, interfaceState, withoutNamespace } from "../views/containers.ts";
 import { refusedDomains } from "../views/doors.ts";
 import { claimMasqueradeObstacle, driverMasqueradeObstacle, masqueradeObstacleOf } from "../views/masquerade-obstacles.ts";
-import { checkId } from "../views/project-data/id-check.ts";
+import { previewShare } from "../views/project-data/choices.ts";
 import { previewData } from "../views/project-data/preview.ts";
 import { listProjects, namesElsewhere } from "../views/projects.ts";
 import { inspectSandbox } from "../views/sandboxes.ts";
@@ -104,7 +104,7 @@ export const PROJECTS = {
   remove: removeProject,
   move: moveData,
   choose: chooseSharing,
-  checkId,
+  previewShare,
   previewData,
   /** Undefined: no engine's plugin is running. */
   layout: (context: Context, project: string): Promise<ComposeLayout> | undefined =>

@@ -19,7 +19,7 @@ import { leaseForNames } from "./lan-names.ts";
 import { linkedSandboxes, linkNames } from "./links.ts";
 import { hasOlderRules } from "./older-sandboxes.ts";
 import { isEncrypted } from "./peers.ts";
-import { answersHere, isForeignService } from "./placements.ts";
+import { answersHere, isKeptHere } from "./placements.ts";
 import { hasEnded } from "./programs.ts";
 import { siteAddresses } from "./site-callers.ts";
 import { spareContainers, withheldNames } from "./spares.ts";
@@ -79,7 +79,7 @@ export function nameRecords(
         const service = state.services.get(endpoint.service?.id ?? "");
         if (service === undefined || endpoint.service?.entrance || pending.has(service.id)) return [];
         const names = composeNamesIn(service);
-        if (service.cluster && names !== null && isForeignService(context, names)) return [];
+        if (service.cluster && names !== null && isKeptHere(context, names)) return [];
         const serving = state
           .membersOfService(service.id)
           .filter((sandbox) => !pending.has(sandbox.id) && members.state(sandbox, service.health) === "serving")

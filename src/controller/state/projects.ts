@@ -46,8 +46,6 @@ export class ProjectBook {
   claims: ReadonlyMap<string, Claim> = new Map();
   /** By the project's name. */
   readonly sharing = new Map<string, Sharing>();
-  /** The projects whose `sharing` isn't stored yet. */
-  readonly unstored = new Set<string>();
   /** Changes with `claims`, `sharing`, `listed`, and the cluster's rows of hosts and projects. */
   generation = 0;
   /** Docker's Compose containers. Null: it hasn't listed them since a container last started. */
@@ -183,6 +181,10 @@ export async function storeClaims(context: Writer, claims: ReadonlyMap<string, C
   return true;
 }
 
+/** The project's containers in Docker's list. Empty while that is unknown. */
+export const listedOf = (context: Pick<HasProjects, "features">, project: string): ListedContainer[] =>
+  projectsOf(context).listed?.filter((one) => one.project === project) ?? [];
+
 export const sharingOf = (context: Pick<HasProjects, "features">, project: string): Sharing =>
   projectsOf(context).sharing.get(project) ?? NO_SHARING;
 
@@ -191,10 +193,9 @@ export function changeSharing(context: Writer, project: string, change: (before:
   const book = projectsOf(context);
   return book.writes.run(async () => {
     const after = change(sharingOf(context, project)) ?? undefined;
-    if (isDeepStrictEqual(book.sharing.get(project), after) && !book.unstored.has(project)) return;
+    if (isDeepStrictEqual(book.sharing.get(project), after)) return;
     const key = sharingKey(project);
     await context.store.commit(after === undefined ? { deletes: [key] } : { puts: [{ key, value: asJson(after) }] });
-    book.unstored.delete(project);
     if (after === undefined) book.sharing.delete(project);
     else book.sharing.set(project, after);
     book.touch();

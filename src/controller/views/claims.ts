@@ -2,15 +2,17 @@
 
 import { mayDeploy } from "../../cluster/deploy.ts";
 import { isSamePlace } from "../../net/domain.ts";
+import { withPreviousWords } from "../../previous-release/projects.ts";
 import { OPTION_LABELS, SERVICE_LABEL } from "../../projects/labels.ts";
 import { type Ask, isMeant, type LiveService, serviceFor } from "../../projects/matching.ts";
 import type { AwaitedPlace, Claim, ServiceClaim } from "../../projects/records.ts";
 import type { Facts } from "../../projects/wanted.ts";
+import { replicaNamesOf } from "../../records/compose-references.ts";
 import { sharesDockersRange } from "../../records/docker-ranges.ts";
 import { loginsOf } from "../../records/domains.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { policyOf } from "../../records/roles.ts";
-import { isKeptApart, isOfCluster } from "../plan/placements.ts";
+import { isKeptApart, isOfCluster, placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import { keptServices, otherClaims, projectRows, projectsOf } from "../state/projects.ts";
@@ -18,11 +20,18 @@ import { networksOf } from "./membership.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features" | "clock">;
 
-/** The container's networks that can have a service. Only those of the cluster if it has any, because a service can't have both kinds. */
+/**
+ * The container's networks that can have a service, which can't have both the cluster's and others. The cluster's come first, unless the
+ * container's project is separate here.
+ */
 export function serviceNetworksOf(
-  { state, drivers }: Pick<ViewContext, "state" | "drivers">,
-  { id, labels }: SandboxRecord,
+  context: Pick<ViewContext, "state" | "drivers" | "cluster" | "features">,
+  sandbox: SandboxRecord,
 ): NetworkRecord[] {
+  const { state, drivers } = context;
+  const { id, labels } = sandbox;
+  const names = replicaNamesOf(sandbox);
+  const isApart = names !== null && isKeptApart(context, names);
   const all = state.endpointsOfSandbox(id).map(({ networkId }) => state.networks.get(networkId)!);
   const own = all.filter((network) => !policyOf(network).isAutomatic).sort(byName);
   const able = own.filter(({ driver }) => drivers.get(driver).domain !== undefined && drivers.get(driver).withRanges === undefined);
@@ -30,7 +39,7 @@ export function serviceNetworksOf(
   const hasOtherClients = [SERVICE_LABEL, ...OPTION_LABELS].some((label) => labels[label]);
   const needed = able.filter((network) => hasOtherClients || !sharesDockersRange(network));
   // If none can, the service's refusal says why.
-  return [able.filter(({ cluster }) => cluster), needed, able].find((some) => some.length > 0) ?? own;
+  return [able.filter(({ cluster }) => cluster !== isApart), needed, able].find((some) => some.length > 0) ?? own;
 }
 
 export const hasMembersElsewhere = ({ cluster }: Pick<ViewContext, "cluster">, { id }: ServiceRecord): boolean =>
@@ -77,7 +86,7 @@ export function factsOf(context: Records): Facts {
   const services = liveServices(context);
   const own = [...projectsOf(context).claims].flatMap(([project, claim]) =>
     claim.services
-      .map((one): Ask => ({ ...ownAsk(context, services, project, one), ...(claim.data?.id !== undefined && { isOfMember: true }) }))
+      .map((one) => ownAsk(context, services, project, one))
       .filter(({ isShared, composeName }) => !(isShared && composeName !== undefined && isKeptApart(context, { project, composeName }))),
   );
   const others = otherClaims(context).flatMap(({ claim, ...whose }) =>
@@ -104,18 +113,17 @@ export function sharedClaim(context: Records, { asks, services, kept }: Facts, p
   const networks = claim.networks.filter((id) => isOfCluster(context, id));
   const isInCluster = networks.length + shared.length > 0;
   const awaited = awaitedPlaces(claim).filter(({ isShared }) => isInCluster || isShared);
-  return !isInCluster && awaited.length === 0 && claim.newerOwners === undefined
-    ? null
-    : {
-        names: networks.length === 0 ? [] : claim.names,
-        networks,
-        services: shared,
-        ...(claim.isRunning && { isRunning: true }),
-        ...(claim.copies && { copies: claim.copies }),
-        ...(claim.data && { data: claim.data }),
-        ...(awaited.length > 0 && { awaited }),
-        ...(claim.newerOwners && { newerOwners: claim.newerOwners }),
-      };
+  if (!isInCluster && awaited.length === 0 && claim.newerOwners === undefined) return null;
+  const row: Claim = {
+    names: networks.length === 0 ? [] : claim.names,
+    networks,
+    services: shared,
+    ...(claim.isRunning && { isRunning: true }),
+    ...(claim.data && { data: claim.data }),
+    ...(awaited.length > 0 && { awaited }),
+    ...(claim.newerOwners && { newerOwners: claim.newerOwners }),
+  };
+  return withPreviousWords(row, placementOf(context, project).owners);
 }
 
 /** Leaves out the domains that a running container asks for, because other hosts know these from its claim. */

@@ -24,8 +24,10 @@ export function deployWarnings({ cluster, state }: Pick<ViewContext, "cluster" |
   const rows = cluster.withheld().filter(({ node }) => cluster.self?.isManager || node === cluster.self?.id);
   const members = rows.filter(({ withheld }) => withheld!.member?.service === id);
   // A host that keeps to its own data doesn't mean to be a part of the project.
-  const isApart = (node: Id): boolean =>
-    cluster.projectRows?.claims().some((one) => one.project === project && one.claim.node === node && one.claim.data?.own.length) ?? false;
+  const isApart = (node: Id): boolean => {
+    const found = cluster.projectRows?.claims().find((one) => one.project === project && one.claim.node === node);
+    return (found?.claim.data?.membership ?? "member") !== "member";
+  };
   const others = rows.filter(
     ({ node, withheld }) => project !== undefined && withheld!.project === project && withheld!.member === undefined && !isApart(node),
   );

@@ -3,12 +3,10 @@
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { areOtherSites, type ProjectOnHost } from "../../projects/data/hosts.ts";
 import type { Claim } from "../../projects/records.ts";
 import type { NetworkRecord } from "../../records/records.ts";
-import { placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
-import { otherClaims, projectsOf } from "../state/projects.ts";
+import { projectsOf } from "../state/projects.ts";
 
 /** Docker reports nothing when a user stops a container that sleeps. */
 function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
@@ -21,29 +19,6 @@ function ofSleepers(context: ViewContext, project: string, claim: Claim): Diagno
   const tell = diagnostic("sleep-outlasts-stop", "", { object: project });
   const hold = command(`weft project stop ${shellWord(project)}`);
   return [tell`clients can wake ${someOf(names)}, even after Docker's own stop command: ${remedy`before a backup, also run ${hold}`}`];
-}
-
-/** Compose names a project after its folder. If both hosts' labels ask for a service, their user means replicas. */
-function ofNamesakes(context: ViewContext, project: string, claim: Claim): Diagnostic[] {
-  const { here, owners, others, membership } = placementOf(context, project);
-  // Hosts that have kept their data apart get other messages.
-  if (here === null || membership !== undefined || here.sharing.choice !== undefined || here.contested.length > 0) return [];
-  const ownsData = ({ node }: ProjectOnHost): boolean => owners.some(({ owner }) => owner === node);
-  const hosts = otherClaims(context).flatMap((other) => {
-    const { node, names, networks, services } = other.claim;
-    const part = others.find((one) => one.node === node);
-    if (other.project !== project || part === undefined || part.own.length > 0 || !networks.some((id) => claim.networks.includes(id)))
-      return [];
-    if (ownsData(part) && ownsData(here.part) && areOtherSites(part.domains, here.part.domains)) return other.hostName;
-    const isMeant =
-      part.uses.length + here.part.uses.length > 0 || services.some(({ name }) => claim.services.some((one) => one.name === name));
-    return !isMeant && names.some((name) => claim.names.includes(name)) ? other.hostName : [];
-  });
-  if (hosts.length === 0) return [];
-  const tell = diagnostic("project-merged", "", { object: project });
-  return [
-    tell`project ${project} also runs on ${someOf(hosts.sort())}, and shares its network and names with that copy: ${remedy`if it is another deployment, run ${command(`weft project separate ${shellWord(project)}`)}. If not, ${command(`weft project share ${shellWord(project)}`)} ends this note`}`,
-  ];
 }
 
 /** Weft doesn't connect them itself, because the new network may be another project's with the same name. */
@@ -63,6 +38,6 @@ function ofEvicted(context: ViewContext, network: NetworkRecord): Diagnostic[] {
 }
 
 export const projectNotes = (context: ViewContext): Diagnostic[] => [
-  ...[...projectsOf(context).claims].flatMap((entry) => [...ofSleepers(context, ...entry), ...ofNamesakes(context, ...entry)]),
+  ...[...projectsOf(context).claims].flatMap((entry) => ofSleepers(context, ...entry)),
   ...[...context.state.networks.values()].flatMap((network) => ofEvicted(context, network)),
 ];

@@ -1,8 +1,9 @@
 // What users see of projects: where they run, and what they keep.
 
 import { compareText, someOf } from "../../base/text.ts";
-import { answersForOthers } from "../../projects/data/answering.ts";
 import type { ProjectOnHost } from "../../projects/data/hosts.ts";
+import { partsOf } from "../../projects/data/placement.ts";
+import { answersForOthers } from "../../projects/data/roles.ts";
 import { isSameService } from "../../projects/holds.ts";
 import { isMadeByLabels } from "../../projects/labels.ts";
 import { type Claim, hasStarted } from "../../projects/records.ts";
@@ -13,7 +14,6 @@ import { placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { allProjects, damageOf, keptServices, otherClaims, projectsOf, sharingOf } from "../state/projects.ts";
 import type { DataOwner, ProjectView } from "../types.ts";
-import { localNetworksOf, staysHere } from "./project-data/namesakes.ts";
 import { withoutOptions } from "./service-labels.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
@@ -61,7 +61,7 @@ export function listProjects(context: Records): ProjectView[] {
       ]),
       owners,
       id: placementOf(context, name).id ?? "",
-      sharing: sharingOf(context, name).choice ?? (localNetworksOf(context, name).length > 0 && staysHere(context, name) ? "separate" : ""),
+      sharing: sharingText(context, name),
       networks: sorted(policies.keys()),
       ...{ ...countSettings(services), policies: [...policies.values()].reduce((sum, count) => sum + count, 0) },
       problem:
@@ -70,14 +70,20 @@ export function listProjects(context: Records): ProjectView[] {
   });
 }
 
+function sharingText(context: Records, project: string): ProjectView["sharing"] {
+  const { membership } = placementOf(context, project);
+  if (membership === "waiting") return "";
+  return membership === "other" ? "separate" : (sharingOf(context, project).choice ?? "");
+}
+
 function dataOwners(context: Records, project: string): DataOwner[] {
-  const { owners, others, here } = placementOf(context, project);
-  const parts = here === null ? others : [here.part, ...others];
-  return owners.map((entry) => {
+  const placement = placementOf(context, project);
+  const parts = partsOf(placement);
+  return placement.owners.map((entry) => {
     const { name, owner } = entry;
     const rest = parts.filter(({ node, copies }) => node !== owner && copies.has(name));
     const copies = rest.filter((part) => answersForOthers(entry, name, part.node, part));
-    const separate = rest.filter((part) => !copies.includes(part) && !part.uses.includes(name));
+    const separate = rest.filter((part) => !copies.includes(part) && part.copies.get(name)!.role === "own");
     const spares = rest.filter((part) => !copies.includes(part) && !separate.includes(part));
     const namesOf = (some: readonly ProjectOnHost[]): string[] => sorted(some.map((part) => part.name));
     const host = context.cluster?.node(owner)?.name ?? "";

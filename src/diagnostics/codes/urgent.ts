@@ -26,15 +26,9 @@ const EXPOSE_A_SERVICE = [
 
 const ENDANGER_DATA = [
   "copies-differ",
-  "copies-undecided",
-  "data-moved",
   // Backups often run that way.
   "policy-refuses-run",
-  "project-clash",
-  "project-id-idle",
-  "project-merged",
   "project-not-separated",
-  "project-uses-cluster",
   "project-waiting",
 ] as const;
 

@@ -227,7 +227,8 @@ export class ClaimedNetworks {
     const options = readNetworkOptions({ [GENERIC]: generic, [INTERNAL]: isInternal });
     if (limitIn(lists) !== undefined) this.#check(options, pools);
     try {
-      const network = await host.projects.claimNetwork({ ...names, ...settingsOf(options, pools) }, projectId);
+      const wasUsed = claim!.names !== undefined;
+      const network = await host.projects.claimNetwork({ ...names, ...settingsOf(options, pools) }, projectId, wasUsed);
       const gateway = await networks.gatewayOn(id, network, options);
       await records.setNetwork(id, {
         ...this.#record(id),

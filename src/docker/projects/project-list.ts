@@ -3,8 +3,7 @@
 import { basename } from "node:path";
 import { compareText } from "../../base/text.ts";
 import type { ListedContainer } from "../../projects/claim.ts";
-import { labelledDomainTexts } from "../../projects/data/domains.ts";
-import { COPIES_LABEL, copiesAskedBy, isOneOff, type Labels } from "../../projects/labels.ts";
+import { COPIES_LABEL, copiesAskedBy, DOMAIN_LABEL, isOneOff, type Labels } from "../../projects/labels.ts";
 import { startOf } from "../../records/compose-start.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import { composeNamesOf, PROJECT_LABEL } from "../../records/projects.ts";
@@ -27,16 +26,14 @@ export function listProjects(context: DockerContext): void {
     const networks = lists.networks.filter(({ Id }) => docker.networksOf(one).includes(Id) && records.network(Id)?.claim !== undefined);
     // On other networks, labels decide nothing but whether Weft reports its copies.
     const given = own.length === 0 && isRunning(one) ? labels : givenLabels(context, one);
-    const domains = labelledDomainTexts(given ?? labels);
     const data = paths.get(one);
     return {
       ...names,
       networks: own.flatMap(({ network }) => network || []),
-      awaitsNetwork: own.some(({ network, claim }) => network === "" && claim !== undefined),
       isRunning: isRunning(one),
+      hasDomain: Boolean((given ?? labels)[DOMAIN_LABEL]),
       hasReadOnlyMount: one.Mounts?.some(({ RW }) => !RW) ?? false,
       projectIds: projectIdsOn(networks, names.project),
-      ...(domains !== undefined && { domains }),
       ...(labels[COPIES_LABEL] && { copiesFiles: startOf(labels).files.map((path) => basename(path)) }),
       ...(data !== undefined && { dataPath: data.paths[0]!, dataSources: data.sources }),
       ...(given !== undefined && { copies: copiesAskedBy(given) }),

@@ -2,7 +2,6 @@
 
 import { invalidArgument, type WeftError } from "../../base/errors.ts";
 import { ID_LABEL, ID_RULE, isValidId } from "../../records/project-ids.ts";
-import type { Sharing } from "../data-records.ts";
 import { sorted } from "./hosts.ts";
 
 /** Returns the id that the values of a project's labels give it. Compose writes an empty value for a variable that isn't set. */
@@ -14,12 +13,4 @@ export function idOrMistake(project: string, values: readonly string[]): string 
   if (ids.length > 1)
     return invalidArgument(`project ${project} has the ids ${ids.join(" and ")}: give ${ID_LABEL} the same value on all its networks`);
   return ids[0];
-}
-
-/** A host's record after its networks have got this id. With another one than the cluster's, it stops being a part of that project. */
-export function withOwnId({ id: _, ...sharing }: Sharing, id: string | undefined, clusterId: string | undefined): Sharing {
-  if (id === undefined) return sharing;
-  if (id === (clusterId ?? id)) return { ...sharing, id };
-  const { joined: _joined, domains: _domains, choice, ...rest } = sharing;
-  return { ...rest, id, uses: [], ...(choice === "separate" && { choice }) };
 }

@@ -6,7 +6,7 @@ import { compareText } from "../../base/text.ts";
 import type { OwnerDecision, Ownership } from "../data-records.ts";
 import { overlap } from "./hosts.ts";
 
-/** Without an id, an owner also changes without a command. That only sets `moved`, so it never beats a `move` that a backup lacked. */
+/** Before version 0.8.0, an owner could also change without a command, which only set `moved`. */
 const compareAge = (a: OwnerDecision, b: OwnerDecision): number =>
   compareText(a.since ?? "", b.since ?? "") || compareText(a.moved?.at ?? "", b.moved?.at ?? "");
 
@@ -17,17 +17,11 @@ export const decisionOf = ({ name, owner, since, moved }: OwnerDecision): OwnerD
   ...(moved !== undefined && { moved }),
 });
 
-/** Until the new owner has a container, no other host takes it away again, also without an id. */
-function withDecision(entry: Ownership, decision: OwnerDecision, hasCopy: boolean): Ownership {
-  const { isReplicated: _, apps: _apps, moved: _moved, ...rest } = entry;
-  return { ...rest, ...decisionOf(decision), had: entry.had.filter(({ node }) => hasCopy || node !== decision.owner) };
-}
-
 /** The entry after `weft project move`. It is newer than the last one, even if another manager's clock was ahead. */
-export function movedTo(entry: Ownership, node: string, hasCopy: boolean, now: string): Ownership {
+export function movedTo(entry: Ownership, owner: string, now: string): Ownership {
   const lastMs = Date.parse(entry.since ?? "");
   const since = lastMs >= Date.parse(now) ? new Date(lastMs + 1).toISOString() : now;
-  return withDecision(entry, { name: entry.name, owner: node, since, moved: { from: entry.owner, at: now, isChosen: true } }, hasCopy);
+  return { ...entry, owner, since, moved: { from: entry.owner, at: now } };
 }
 
 /** Those of `seen` that are newer than the stored entry. One without an entry may have been removed on purpose. */
@@ -39,7 +33,8 @@ export function withNewest(stored: readonly Ownership[], seen: readonly OwnerDec
   const newer = newerThan(stored, seen).sort(compareAge);
   return stored.map((entry) => {
     const newest = newer.findLast(({ name }) => name === entry.name);
-    return newest === undefined ? entry : withDecision(entry, newest, false);
+    const { moved: _, ...rest } = entry;
+    return newest === undefined ? entry : { ...rest, ...decisionOf(newest) };
   });
 }
 

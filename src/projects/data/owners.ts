@@ -1,17 +1,21 @@
-// The owners of a project with an id. The first server that starts a service with data owns it, and only `weft project move` changes that.
+// Finds the owner of each service with data. The first member that starts one owns it, and only `weft project move` changes that.
 //
 // The leading manager stores the result. Every host computes it too, so a container that starts has its role before the row has changed.
 import { compareText } from "../../base/text.ts";
-import type { Ownership } from "../data-records.ts";
-import { defers, needsOwner, overlap, type ProjectOnHost, sorted } from "./hosts.ts";
+import type { Ownership, ServiceCopy } from "../data-records.ts";
+import { overlap, type ProjectOnHost, sorted } from "./hosts.ts";
+import { decisionOf } from "./moves.ts";
 
-/** `members`: the hosts that have containers of the project. The result is sorted by name. */
-export function ownersOf(stored: readonly Ownership[], members: readonly ProjectOnHost[]): Ownership[] {
+const needsOwner = ({ hasData, copies }: ServiceCopy): boolean => hasData === true || copies === "false";
+
+/** `members`: the hosts that have containers of the project. `host`: the one that started it. The result is sorted by name. */
+export function ownersOf(stored: readonly Ownership[], members: readonly ProjectOnHost[], host: string | undefined): Ownership[] {
   const names = sorted([...stored.map(({ name }) => name), ...members.flatMap(({ copies }) => [...copies.keys()])]);
-  const domains = sorted(members.flatMap((host) => (host.mayDeploy ? host.domains : [])));
+  const inOrder = members.toSorted((a, b) => Number(b.node === host) - Number(a.node === host) || a.number - b.number);
   return names.flatMap((name): Ownership | [] => {
     const last = stored.find((one) => one.name === name);
-    const holders = members.filter((host) => host.copies.has(name) && (host.mayDeploy || host.node === last?.owner));
+    // A laptop that tries out a new service mustn't get the data of the servers' project.
+    const holders = inOrder.filter(({ node, mayDeploy, copies }) => copies.has(name) && (mayDeploy || [host, last?.owner].includes(node)));
     const heldSources = sorted(holders.flatMap(({ copies }) => copies.get(name)!.sources ?? []));
     const owner = last?.owner ?? ownerOfSources(stored, heldSources) ?? firstOwner(stored, name, holders);
     const ownersCopy = holders.find(({ node }) => node === owner)?.copies.get(name);
@@ -21,16 +25,10 @@ export function ownersOf(stored: readonly Ownership[], members: readonly Project
     if (!isNeeded && (last === undefined || isOwnerKnown)) return [];
     const sources = ownersCopy?.sources ?? last?.sources ?? heldSources;
     return {
-      name,
-      owner,
-      ...(last?.since !== undefined && { since: last.since }),
-      ...(last?.moved !== undefined && { moved: last.moved }),
+      ...decisionOf(last ?? { name, owner }),
       hasData: ownersCopy?.hasData ?? last?.hasData ?? true,
-      copies: (ownersCopy?.copies ?? last?.copies) === "true" ? "true" : "false",
+      copies: ownersCopy?.copies ?? last?.copies ?? "none",
       ...(sources.length > 0 && { sources }),
-      // Hosts of version 0.6.0 recognise a spare by these domains, and never take over from an owner that isn't in `had`.
-      domains: domains.length > 0 ? domains : (last?.domains ?? []),
-      had: [],
     };
   });
 }
@@ -43,18 +41,16 @@ function ownerOfSources(stored: readonly Ownership[], sources: readonly string[]
 
 /** A restored row may lack a service, so a copy that calls itself an owner or a spare stays one. Empty: there is no other. */
 function firstOwner(stored: readonly Ownership[], name: string, holders: readonly ProjectOnHost[]): string {
-  const roleOn = ({ copies }: ProjectOnHost): string | undefined => copies.get(name)!.role;
-  const isNew = (host: ProjectOnHost): number => Number(roleOn(host) === undefined);
-  const inOrder = [...holders].sort((a, b) => isNew(a) - isNew(b) || compareText(a.upAt, b.upAt) || a.number - b.number);
-  const first = inOrder.find((host) => !defers(roleOn(host)));
-  if (first !== undefined && !isNew(first)) return first.node;
-  const starter = first ?? inOrder[0];
-  const owner = starter === undefined ? undefined : ownerOfSpares(stored, starter);
-  const isSpareThere = holders.some((host) => host.node === owner && defers(roleOn(host)));
-  return (isSpareThere ? undefined : owner) ?? first?.node ?? "";
+  const having = (role: ServiceCopy["role"]): ProjectOnHost[] => holders.filter(({ copies }) => copies.get(name)!.role === role);
+  const [answering] = [...having("owner"), ...having("copy")];
+  if (answering !== undefined) return answering.node;
+  const [starter] = [...having(undefined), ...having("own")];
+  const owner = ownerOfSpares(stored, starter ?? holders[0]);
+  return (having("spare").some(({ node }) => node === owner) ? undefined : owner) ?? starter?.node ?? "";
 }
 
 /** A host with nothing but spares starts the whole file, so that says nothing about where a release's new data belongs. */
-function ownerOfSpares(stored: readonly Ownership[], { node, spares = [] }: ProjectOnHost): string | undefined {
-  return stored.some(({ owner }) => owner === node) ? undefined : stored.find(({ name }) => spares.includes(name))?.owner;
+function ownerOfSpares(stored: readonly Ownership[], host: ProjectOnHost | undefined): string | undefined {
+  if (host === undefined || stored.some(({ owner }) => owner === host.node)) return undefined;
+  return stored.find(({ name, copies }) => copies !== "true" && host.copies.has(name) && host.copies.get(name)!.role !== "copy")?.owner;
 }

@@ -6,9 +6,10 @@ import { engineRecords } from "./003-engine-records.ts";
 import { handshakeKeys } from "./004-handshake-keys.ts";
 import { clusterState } from "./005-cluster-state.ts";
 import { doorsAndNetworks } from "./006-doors-and-networks.ts";
+import { projectMembers } from "./007-project-members.ts";
 import type { Entries, Migration } from "./migration.ts";
 
-const MIGRATIONS: readonly Migration[] = [recordDefaults, engineRecords, handshakeKeys, clusterState, doorsAndNetworks];
+const MIGRATIONS: readonly Migration[] = [recordDefaults, engineRecords, handshakeKeys, clusterState, doorsAndNetworks, projectMembers];
 
 /** What releases up to 0.7.0 have stored. */
 export const FIRST_FORMAT = 1;

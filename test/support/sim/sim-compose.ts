@@ -59,10 +59,10 @@ const labelsOf = (project: string, service: string, own: Container["labels"]): C
   ...own,
 });
 
-/** As version 0.6.0 reads it, which knows neither ids nor read-only mounts. */
-function listedWithoutId({ project, service, network, labels, sandbox, hasStarted }: Container): ListedContainer {
+/** Version 0.7.0 also reads `awaitsNetwork` and `domains`. */
+function listed(container: Container): ListedContainer & { readonly awaitsNetwork: boolean; readonly domains: readonly string[] } {
+  const { project, service, network, labels, sandbox, hasStarted, projectId } = container;
   const domains = labelledOrMistake(labels["weft.domain"]);
-  const dataPath = labels.volume && `/${labels.volume}`;
   return {
     project,
     composeName: service,
@@ -70,17 +70,13 @@ function listedWithoutId({ project, service, network, labels, sandbox, hasStarte
     awaitsNetwork: network === UNCLAIMED,
     isRunning: sandbox !== null,
     domains: typeof domains === "string" ? [] : domains.map(domainText),
-    ...(dataPath !== undefined && { dataPath }),
+    hasDomain: labels["weft.domain"] !== undefined,
     ...(hasStarted && { copies: copiesAskedBy(labels) }),
+    ...(projectId !== undefined && { projectIds: [projectId] }),
+    ...(labels.volume !== undefined && { dataPath: `/${labels.volume}`, dataSources: (labels.source ?? service).split(",") }),
+    ...(labels.readOnly !== undefined && { hasReadOnlyMount: true }),
   };
 }
-
-const listed = (container: Container): ListedContainer => ({
-  ...listedWithoutId(container),
-  ...(container.projectId !== undefined && { projectIds: [container.projectId] }),
-  ...(container.labels.volume !== undefined && { dataSources: (container.labels.source ?? container.service).split(",") }),
-  ...(container.labels.readOnly !== undefined && { hasReadOnlyMount: true }),
-});
 
 export class SimCompose {
   /** Replace it after a restart of the daemon. */

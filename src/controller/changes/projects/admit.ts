@@ -1,14 +1,15 @@
 // Prepares the start of a Compose container on the cluster's networks, so that its role is known from its first packet on.
 
-import { labelledDomainTexts } from "../../../projects/data/domains.ts";
+import { forbidden, hasCode, unavailable } from "../../../base/errors.ts";
+import { say } from "../../../base/phrase.ts";
+import { asMember } from "../../../projects/data/membership.ts";
 import { isOneOff, type Labels } from "../../../projects/labels.ts";
-import { isProjectNetwork } from "../../../records/network-claims.ts";
-import { composeNamesOf, shownNetworkName } from "../../../records/projects.ts";
+import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id } from "../../../records/records.ts";
 import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
-import { changeSharing, projectsOf } from "../../state/projects.ts";
-import { refusalOfOneOff, refusalWithoutId } from "../../views/project-data/refused-starts.ts";
+import { changeSharing, projectRows, projectsOf, sharingOf } from "../../state/projects.ts";
+import { separate, whyRefused } from "../../views/project-data/membership-texts.ts";
 import { refreshProjects } from "./sharing.ts";
 
 export interface StartingContainer {
@@ -17,23 +18,39 @@ export interface StartingContainer {
   readonly network: Id;
 }
 
-/** Call this before a container gets an interface. A restart is never refused. */
+/** Call this before a container gets an interface. A service that this host already has on the cluster's networks is never refused. */
 export async function admit(context: Context, { labels, network }: StartingContainer): Promise<void> {
   const names = composeNamesOf({ engine: "docker", labels });
-  const record = context.state.networks.get(network);
-  if (names === null || !record?.cluster) return;
+  if (names === null || !context.state.networks.get(network)?.cluster) return;
   const { project, composeName } = names;
   await refreshProjects(context, project, composeName);
-  // Without a record, the next daemon would take the container for one from an earlier version.
-  await changeSharing(context, project, (before) => before);
-  const starting = { composeName, domains: labelledDomainTexts(labels) ?? [] };
-  if (placementOf(context, project).membership !== undefined) {
-    const refusal = isOneOff({ labels }) ? refusalOfOneOff(context, project, starting) : undefined;
-    if (refusal !== undefined) throw refusal;
-    return;
+  const before = projectsOf(context).claims.get(project)?.data?.services ?? [];
+  const isKnown = placementOf(context, project).here !== null && before.some(({ name }) => name === composeName);
+  if (!isKnown || isOneOff({ labels })) await requireChoice(context, project);
+}
+
+/** Makes the project this host's if no other has started it. Throws if one has, and nobody has chosen what this host's copy is. */
+export async function requireChoice(context: Context, project: string): Promise<void> {
+  const { exists, membership } = placementOf(context, project);
+  if (!exists && membership === "member") await startFirst(context, project);
+  if (placementOf(context, project).membership === "waiting") throw forbidden(whyRefused(context, project));
+}
+
+/** Of two hosts that start at once, a manager lets one create the row. */
+async function startFirst(context: Context, project: string): Promise<void> {
+  const rows = projectRows(context);
+  if (rows === undefined) return;
+  const node = context.cluster!.self!.id;
+  const { id, choice } = sharingOf(context, project);
+  try {
+    await rows.createOwners(project, { host: node, ...(id !== undefined && { id }), services: [] });
+  } catch (error) {
+    if (!hasCode(error, "UNAVAILABLE")) throw error;
+    if (choice === "shared") return;
+    throw unavailable(
+      say`this host can't find out whether another one has started project ${project}: ${error as Error}. Start it again when a manager answers, or run ${separate(project)} to keep it on this host`,
+    );
   }
-  const listed = projectsOf(context).listed?.filter((one) => one.project === project) ?? [];
-  const ownNetwork = { name: shownNetworkName(record), hasIpam: isProjectNetwork(record) && record.project === project };
-  const refusal = refusalWithoutId(context, project, ownNetwork, [starting, ...listed]);
-  if (refusal !== undefined) throw refusal;
+  const { membership, host } = placementOf(context, project);
+  if (membership === "member") await changeSharing(context, project, (before) => asMember(before, node, host));
 }

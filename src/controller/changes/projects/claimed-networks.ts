@@ -6,7 +6,7 @@
 //
 // The overlay of a single host is encrypted too, although it has no peers. So `weft cluster init` changes nothing for its containers.
 
-import { addressInUse, alreadyExists, forbidden, hasCode, invalidArgument, unavailable, WeftError } from "../../../base/errors.ts";
+import { addressInUse, alreadyExists, forbidden, invalidArgument, unavailable, WeftError } from "../../../base/errors.ts";
 import { render, say } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ClaimsView } from "../../../cluster/view.ts";
@@ -24,18 +24,17 @@ import {
   howToPermit,
   nameTaken,
 } from "../../checks/network-claim.ts";
-import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { keepPolicies } from "../../state/kept-policies.ts";
 import { sharingOf } from "../../state/projects.ts";
 import type { CreateNetworkRequest } from "../../types.ts";
 import { withComposeNames } from "../../views/compose-names.ts";
 import { localNetworksOf, staysHere } from "../../views/project-data/namesakes.ts";
-import { refusalOfFormerMember } from "../../views/project-data/refused-starts.ts";
 import { createUserNetwork } from "../networks/create.ts";
 import { letNetworkGo } from "../networks/kept-claims.ts";
 import { applyPolicies, checkPolicies } from "../networks/policies.ts";
 import { takeNetwork } from "../networks/take.ts";
+import { requireChoice } from "./admit.ts";
 import { keptPolicies, retireNetwork } from "./networks.ts";
 import { separateName } from "./separate-networks.ts";
 import { refreshProjects, takeId } from "./sharing.ts";
@@ -55,26 +54,27 @@ export function checkNetworkClaim(context: Context, settings: Pick<NetworkClaim,
   claimsOf(context); // throws if this host can't read its membership
 }
 
-/** Returns the network once this host has it, with the policies that this host has kept for it. `id`: its label `weft-project-id`. */
-export async function claimNetwork(context: Context, asked: Omit<NetworkClaim, "policies">, id?: string): Promise<NetworkRecord> {
-  const { state } = context;
+/**
+ * Returns the network once this host has it, with the policies that this host has kept for it. `id`: its label `weft-project-id`.
+ * `wasUsed`: its containers have run before, so they start on a network of this host while nobody has chosen.
+ */
+export async function claimNetwork(
+  context: Context,
+  asked: Omit<NetworkClaim, "policies">,
+  id?: string,
+  wasUsed = false,
+): Promise<NetworkRecord> {
   const { project } = asked;
   checkClaim(context, asked);
   const claims = claimsOf(context);
   if (claims !== null) await refreshProjects(context, project);
   await takeId(context, project, id);
-  if (claims === null) return state.networks.get(await grantNetwork(context, asked, { name: "", mayDeploy: true }))!;
-  const refusal = refusalOfFormerMember(context, project, placementOf(context, project), sharingOf(context, project));
-  if (refusal !== undefined) throw refusal;
-  if (staysHere(context, project)) return await separateNetwork(context, asked);
-  try {
-    return await claimOfCluster(context, claims, asked);
-  } catch (error) {
-    // What this host has brought into the cluster keeps starting without a manager.
-    const { alone, choice } = sharingOf(context, project);
-    if (!hasCode(error, "UNAVAILABLE") || context.cluster!.isConnected || !alone?.hasIpam || choice !== undefined) throw error;
-    return await separateNetwork(context, asked);
-  }
+  if (claims === null) return context.state.networks.get(await grantNetwork(context, asked, { name: "", mayDeploy: true }))!;
+  // Each host that uses a network from `docker network create` makes it, and it has no containers of its own.
+  const isByHand = asked.composeName === project;
+  if (!isByHand && !wasUsed) await requireChoice(context, project);
+  const isSeparate = isByHand ? sharingOf(context, project).choice === "separate" : staysHere(context, project);
+  return await (isSeparate ? separateNetwork(context, asked) : claimOfCluster(context, claims, asked));
 }
 
 /** The project's earlier network with this name, which only this host has. */

@@ -17,7 +17,7 @@ import {
   wantsOptions,
   wantsService,
 } from "../../../projects/labels.ts";
-import { isMeant, serviceFor } from "../../../projects/matching.ts";
+import { serviceFor } from "../../../projects/matching.ts";
 import { type AwaitedPlace, CLAIM_LIMITS, type Claim, type ServiceClaim } from "../../../projects/records.ts";
 import { HIDDEN_FROM_TRAEFIK, isTraefik, protectingLabel, undecided } from "../../../projects/traefik.ts";
 import type { Facts } from "../../../projects/wanted.ts";
@@ -27,7 +27,7 @@ import { hasOlderRules } from "../../plan/older-sandboxes.ts";
 import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { featureState } from "../../state/features.ts";
-import { awaitedHere, changeProject, keptServices, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
+import { awaitedHere, keptServices, projectRows, projectsOf, storeClaims } from "../../state/projects.ts";
 import { liveServices, ownAsk, serviceNetworksOf, sharedClaim } from "../../views/claims.ts";
 import { declaredNames } from "../../views/declared-names.ts";
 import { usedByPolicies } from "../../views/label-warnings.ts";
@@ -95,8 +95,10 @@ export async function followContainers(context: Context, looksAt: (id: Id) => bo
   const isAsleep = ({ container }: ServiceClaim): boolean => sleeping.has(container);
   const exists = (id: Id): boolean => state.networks.has(id);
   const claims = claimsOf({ running, listed: book.listed, exists, isAsleep }, book.claims);
-  for (const [project, claim] of claims)
-    claims.set(project, { ...withOtherNames(context, project, claim), ...placementOf(context, project).here?.claimed });
+  for (const [project, claim] of claims) {
+    const data = placementOf(context, project).here?.claimed;
+    claims.set(project, { ...withOtherNames(context, project, claim), ...(data && { data }) });
+  }
   for (const [project, awaited] of awaitedHere(context)) {
     const claim = claims.get(project) ?? { names: [], networks: [], services: [] };
     claims.set(project, { ...claim, awaited: awaited.slice(0, CLAIM_LIMITS.services) });
@@ -160,18 +162,6 @@ export async function publishClaims(context: Context, facts: Facts): Promise<Rea
     });
   }
   return refusals;
-}
-
-/** Remembers which domains this host serves as a replica of a Compose project, for `admit` after its next `down`. */
-export async function rememberDomains(context: Context, { asks, services }: Facts): Promise<void> {
-  for (const ask of asks) {
-    const { project, composeName, domains } = ask;
-    const service =
-      ask.isOwn && ask.isShared && composeName ? services.find(({ record }) => record.cluster && isMeant(record, ask)) : undefined;
-    const served = domains?.filter((one) => service?.record.domains?.some((other) => isSamePlace(one, other))).map(domainText) ?? [];
-    if (served.length > 0)
-      await changeProject(context, project, false, (before) => ({ ...before, domains: { ...before.domains, [composeName!]: served } }));
-  }
 }
 
 /** Call this with each complete list of Docker's Compose containers. Null: the last one is outdated. */

@@ -5,28 +5,36 @@ import { forbidden, notFound, unavailable } from "../../../base/errors.ts";
 import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
 import { findNode } from "../../../cluster/find-node.ts";
-import { asksForCopies, type Host, holdsName, type ProjectOnHost } from "../../../projects/data/hosts.ts";
+import { withPreviousFields } from "../../../previous-release/projects.ts";
+import type { Host, ProjectOnHost } from "../../../projects/data/hosts.ts";
 import { dependentsOf, movedTo, sharersOf, withFirstDecisions } from "../../../projects/data/moves.ts";
-import type { Placement } from "../../../projects/data/placement.ts";
+import { partsOf } from "../../../projects/data/placement.ts";
+import { answersForOthers } from "../../../projects/data/roles.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
-import { computePlacement, hostFor, mayStoreOwners, placedProjects } from "../../plan/placements.ts";
+import { hostFor, mayStoreOwners, placedProjects, placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { projectRows } from "../../state/projects.ts";
 import { listProjects } from "../../views/projects.ts";
 import { refusalOf } from "./services.ts";
 
-/** A project with an id keeps its row without any owner, so that no other project takes its name while it is down. */
-export async function storeOwners(context: Context, project: string, next: Pick<Placement, "id" | "owners" | "domains">): Promise<void> {
+/** The row stays while the project is down, so that no other host starts one with its name. */
+export async function storeOwners(context: Context, project: string, owners: readonly Ownership[]): Promise<void> {
   const rows = context.cluster!.projectRows!;
   const before = rows.owners().get(project);
-  const { id, domains } = next;
-  const services = withFirstDecisions(before?.services ?? [], next.owners, context.clock.nowIso());
-  const row = { ...before, services, ...(id !== undefined && { id }), ...(domains !== undefined && { domains }) };
-  const after = services.length === 0 && id === undefined ? undefined : row;
+  const placement = placementOf(context, project);
+  const members = partsOf(placement).filter(({ membership }) => membership === "member");
+  if (before === undefined && members.length === 0) return;
+  // Hosts can't always ask before they start: with podman, before `weft cluster init`, or under the previous release.
+  const [first] = members.sort((a, b) => Number(b.mayDeploy) - Number(a.mayDeploy) || a.number - b.number);
+  const host = placement.host ?? (owners[0]?.owner || first?.node);
+  const claims = rows.claims().flatMap((one) => (one.project === project ? one.claim : []));
+  const decided = withFirstDecisions(before?.services ?? [], owners, context.clock.nowIso());
+  const services = withPreviousFields(decided, before?.services ?? [], claims);
+  const after = { ...before, ...(host !== undefined && { host }), ...(placement.id !== undefined && { id: placement.id }), services };
   if (isDeepStrictEqual(before, after)) return;
-  await rows.setOwners(project, after ?? null);
+  await rows.setOwners(project, after);
   for (const { name, owner } of services) {
     if (before?.services.find((one) => one.name === name)?.owner === owner) continue;
     context.log("info", "a service with data has a new owner", { service: `${project}/${name}`, host: context.cluster!.node(owner)?.name });
@@ -37,7 +45,7 @@ export async function storeOwners(context: Context, project: string, next: Pick<
 export async function followOwners(context: Context): Promise<void> {
   for (const project of placedProjects(context)) {
     if (!mayStoreOwners(context)) return;
-    const reason = await refusalOf(storeOwners(context, project, computePlacement(context, project, context.clock.nowIso())));
+    const reason = await refusalOf(storeOwners(context, project, placementOf(context, project).owners));
     if (reason !== null) context.log("info", "cannot store the owners of a project's data: retrying", { project, reason: reason.message });
   }
 }
@@ -55,17 +63,17 @@ export function moveData(context: Context, reference: string, host: string, forc
   return context.locks.run([exclusive(LABELS_LOCK)], async () => {
     checkManager(context);
     const now = context.clock.nowIso();
-    const placement = computePlacement(context, project, now);
-    const { owners, others, here } = placement;
-    const parts = here === null ? others : [here.part, ...others];
+    const placement = placementOf(context, project);
+    const { owners } = placement;
+    const parts = partsOf(placement);
     const named = findEntries(context, project, service, owners);
     const chosen = [...new Set([...named, ...named.flatMap((entry) => dependentsOf(owners, entry))])];
     const target = findTarget(context, project, host);
-    const moving = chosen.filter(({ owner, isReplicated }) => owner !== target.node || isReplicated);
+    // Among copies that answer side by side, the present owner can be chosen too.
+    const moving = chosen.filter((entry) => entry.owner !== target.node || (entry.copies !== "true" && answersTwice(entry, parts)));
     for (const entry of moving) checkMove(project, entry, parts, force);
-    const hasCopy = ({ name }: Ownership): boolean => parts.some(({ node, copies }) => node === target.node && copies.has(name));
-    const next = owners.map((entry) => (moving.includes(entry) ? movedTo(entry, target.node, hasCopy(entry), now) : entry));
-    await storeOwners(context, project, { ...placement, owners: next });
+    const next = owners.map((entry) => (moving.includes(entry) ? movedTo(entry, target.node, now) : entry));
+    await storeOwners(context, project, next);
     // A service's former name has no container on any host.
     const exists = ({ name }: Ownership): boolean => parts.some(({ copies }) => copies.has(name));
     const present = chosen.filter((entry) => exists(entry) || !sharersOf(chosen, entry).some(exists));
@@ -77,6 +85,9 @@ export function moveData(context: Context, reference: string, host: string, forc
     return { services: present.map(({ name }) => `${project}/${name}`), host: target.name, warnings };
   });
 }
+
+const answersTwice = (entry: Ownership, parts: readonly ProjectOnHost[]): boolean =>
+  parts.some((part) => part.node !== entry.owner && part.copies.has(entry.name) && answersForOthers(entry, entry.name, part.node, part));
 
 function checkManager(context: Context): void {
   const { cluster } = context;
@@ -111,7 +122,7 @@ function findTarget(context: Context, project: string, reference: string): Host 
 function checkMove(project: string, entry: Ownership, parts: readonly ProjectOnHost[], force: boolean): void {
   const { name } = entry;
   const owner = parts.find(({ node }) => node === entry.owner);
-  if (force || !owner?.copies.get(name)?.isRunning || asksForCopies(entry, entry.isReplicated)) return;
+  if (force || !owner?.copies.get(name)?.isRunning || entry.copies === "true" || answersTwice(entry, parts)) return;
   throw forbidden(
     `${project}/${name} still runs on ${owner.name}, where open connections would go on writing: run \`docker compose stop ${shellWord(name)}\` there first. If that host is gone, add --force`,
   );
@@ -121,11 +132,12 @@ function afterMove(project: string, entry: Ownership, target: Host, parts: reado
   const { name } = entry;
   const copy = parts.find(({ node }) => node === target.node)?.copies.get(name);
   const warnings = copy?.isRunning ? [] : [`${project}/${name} doesn't run on ${target.name}: start it there, with its data`];
-  if (asksForCopies(copy ?? entry))
-    return [...warnings, `other copies of ${project}/${name} still answer too: to end that, give it the label ${COPIES_LABEL}: "false"`];
-  const answered = parts.filter(
-    ({ node, copies }) => node !== target.node && holdsName(copies.get(name)?.role) && copies.get(name)!.isRunning,
-  );
+  if ((copy ?? entry).copies === "true")
+    return [...warnings, `other copies of ${project}/${name} still answer too: to end that, remove its label ${COPIES_LABEL}`];
+  const answered = parts.filter(({ node, copies }) => {
+    const { role, isRunning } = copies.get(name) ?? {};
+    return node !== target.node && isRunning && (role === "owner" || role === "copy");
+  });
   if (answered.length === 0) return warnings;
   const hosts = someOf(answered.map((part) => part.name).sort());
   return [...warnings, `open connections still use the copy on ${hosts}: run \`docker compose stop ${shellWord(name)}\` there`];

@@ -31,7 +31,7 @@ import { usedByPolicies } from "../../views/label-warnings.ts";
 import { enlistRefused } from "../containers/membership.ts";
 import { followRenames } from "../containers/renames.ts";
 import { updateSandbox } from "../sandboxes/update.ts";
-import { followContainers, followsLabels, publishClaims, readDomains, rememberDomains } from "./claims.ts";
+import { followContainers, followsLabels, publishClaims, readDomains } from "./claims.ts";
 import { forgetOutdated, noteRivals, retireService, returns } from "./kept-services.ts";
 import { followOwners } from "./owners.ts";
 import { refusalOf, setUp, takeDomains } from "./services.ts";
@@ -123,7 +123,6 @@ async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<voi
   if (closeSites(context, plan, whyNot)) await Promise.all([context.door.host?.follow?.(), settleRest(context)]);
   await followMembers(context, plan, created, whyNot);
   await enlistRefused(context);
-  await rememberDomains(context, factsOf(context));
 }
 
 /** Most hosts without Compose have nothing to compare. */

@@ -7,11 +7,13 @@ import { DOWN_CAUTION } from "../../../diagnostics/recreate.ts";
 import { NO_SHARING } from "../../../projects/data-records.ts";
 import { isMadeByLabels } from "../../../projects/labels.ts";
 import type { ServiceRecord } from "../../../records/records.ts";
+import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { allProjects, changeProject, changeSharing, forgetServices, keptServices, projectsOf, sharingOf } from "../../state/projects.ts";
 import { hasMembers } from "../../views/claims.ts";
+import { localNetworksOf } from "../../views/project-data/namesakes.ts";
 import { allClaims, listProjects } from "../../views/projects.ts";
 import { changePolicies } from "../networks/policies.ts";
 import { removeService } from "../services/change.ts";
@@ -29,21 +31,29 @@ export function removeProject(context: Context, reference: string, force: boolea
   return context.locks.run([exclusive(LABELS_LOCK)], async () => {
     const { state, cluster } = context;
     await followContainers(context, () => false);
-    const names = formerNamesOf(context, name, service);
+    // On a host with a copy of its own, the name means that copy, and the cluster's project isn't touched.
+    const isApart = hasOwnCopy(context, name);
+    const isInScope = (isShared: boolean): boolean => !isShared || !isApart;
+    const former = formerNamesOf(context, name, service);
+    const names = { ...former, areShared: former.areShared && !isApart };
     if (!names.areHere && !names.areShared) refuseUnknown(context, name, service);
-    const hosts = hostsWith(context, name, service);
+    const hosts = hostsWith(context, name, service, isApart);
     if (hosts.length > 0 && !force)
       throw forbidden(
         `${service === undefined ? "project" : "service"} ${reference} has containers on ${hosts.join(" and ")}: remove them first, with \`docker compose down\`. ${DOWN_CAUTION}`,
       );
-    const kept = keptServices(context).filter(({ project, record }) => project === name && isMeant(record));
+    const kept = keptServices(context).filter(
+      ({ project, record, isShared }) => project === name && isMeant(record) && isInScope(isShared),
+    );
     const unused = [...state.services.values()].filter((one) => one.project === name && isMadeByLabels(one) && isMeant(one));
-    const services = hosts.length > 0 ? [] : unused.filter((one) => !hasMembers(context, one));
+    const services = hosts.length > 0 ? [] : unused.filter((one) => !hasMembers(context, one) && isInScope(one.cluster));
     const networks =
-      hosts.length > 0 || service !== undefined ? [] : [...state.networks.values()].filter((one) => one.project === name && one.policies);
-    const stored = service !== undefined ? [] : allProjects(context).filter((one) => one.name === name);
+      hosts.length > 0 || service !== undefined
+        ? []
+        : [...state.networks.values()].filter((one) => one.project === name && one.policies && isInScope(one.cluster));
+    const stored = service !== undefined ? [] : allProjects(context).filter((one) => one.name === name && isInScope(one.isShared));
     // While containers exist, their data keeps its owner.
-    const row = hosts.length > 0 ? undefined : cluster?.projectRows?.owners().get(name);
+    const row = hosts.length > 0 || isApart ? undefined : cluster?.projectRows?.owners().get(name);
     const staying = row?.services.filter((one) => service !== undefined && one.name !== service) ?? [];
     const forgetsOwners = row !== undefined && (service === undefined || staying.length < row.services.length);
     const isRemembered = service === undefined && hosts.length === 0 && isRememberedHere(context, name);
@@ -64,7 +74,7 @@ export function removeProject(context: Context, reference: string, force: boolea
     await forgetServices(context, kept);
     for (const { isShared } of stored) if (may(isShared)) await changeProject(context, name, isShared, () => null);
     if (forgetsOwners && may(true))
-      await storeOwners(context, name, { owners: staying, ...(service !== undefined && row.id !== undefined && { id: row.id }) });
+      await (service === undefined ? cluster!.projectRows!.setOwners(name, null) : storeOwners(context, name, staying));
     if (isRemembered) await changeSharing(context, name, () => null);
     if (service === undefined) for (const plugin of enginesOf(context).plugins) await plugin.forgetProject?.(name);
     await forgetNames(context, names);
@@ -74,6 +84,12 @@ export function removeProject(context: Context, reference: string, force: boolea
       ? []
       : [`the cluster still keeps settings of ${reference}: run \`weft project rm ${shellWord(reference)}\` on a manager too`];
   });
+}
+
+function hasOwnCopy(context: Context, name: string): boolean {
+  const { exists, membership, here } = placementOf(context, name);
+  const isRunningAlone = membership === "waiting" && (here !== null || localNetworksOf(context, name).length > 0);
+  return exists && (membership === "separate" || membership === "other" || isRunningAlone);
 }
 
 const isRememberedHere = (context: Context, name: string): boolean => !isDeepStrictEqual(sharingOf(context, name), NO_SHARING);
@@ -94,10 +110,10 @@ function refuseUnknown(context: Context, name: string, service: string | undefin
     throw notFound(`project ${name} has no service ${service}: it has ${project!.services.join(", ") || "none"}`);
 }
 
-function hostsWith(context: Context, name: string, service: string | undefined): string[] {
+function hostsWith(context: Context, name: string, service: string | undefined, isApart: boolean): string[] {
   const found = allClaims(context).filter(
     ({ project, claim }) =>
       project === name && (service === undefined || claim.names.includes(service) || claim.services.some((one) => one.name === service)),
   );
-  return found.map(({ hostName }) => (hostName === "" ? "this host" : `host ${hostName}`));
+  return found.flatMap(({ hostName }) => (hostName === "" ? "this host" : isApart ? [] : `host ${hostName}`));
 }

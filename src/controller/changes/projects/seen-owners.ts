@@ -5,15 +5,15 @@ import { ownersSeenHere } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { changeSharing, projectRows, projectsOf, sharingOf } from "../../state/projects.ts";
 
-/** Only for the projects that this host has run in the cluster, or whose data it owns. */
+/** Only for the projects of which this host is or was a member. */
 export async function rememberOwners(context: Context): Promise<void> {
   const node = context.cluster?.self?.id;
   const rows = projectRows(context)?.owners();
   if (node === undefined || rows === undefined || !context.cluster!.isConnected) return;
-  for (const project of new Set([...projectsOf(context).sharing.keys(), ...rows.keys()])) {
+  for (const project of [...projectsOf(context).sharing.keys()]) {
     const stored = rows.get(project)?.services ?? [];
-    const { joined, seen } = sharingOf(context, project);
-    if (joined === undefined && seen === undefined && !stored.some(({ owner }) => owner === node)) continue;
+    const { choice, seen } = sharingOf(context, project);
+    if (choice !== "shared" && seen === undefined) continue;
     const owners = withNewest(stored, ownersSeenHere(context, project)).map(decisionOf);
     await changeSharing(context, project, ({ seen: _, ...before }) =>
       owners.length === 0 ? before : { ...before, seen: { node, owners } },

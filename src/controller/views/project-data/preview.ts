@@ -3,22 +3,21 @@ import { forbidden, WeftError } from "../../../base/errors.ts";
 import { type Phrase, render, say } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ListedContainer } from "../../../projects/claim.ts";
-import { labelledDomainTexts } from "../../../projects/data/domains.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
-import { idOrMistake, withOwnId } from "../../../projects/data/ids.ts";
-import type { Membership } from "../../../projects/data/membership.ts";
+import { idOrMistake } from "../../../projects/data/ids.ts";
+import { type Membership, withOwnId } from "../../../projects/data/membership.ts";
 import type { DataFound, PlannedService } from "../../../projects/data/mounts.ts";
-import type { OwnContainers } from "../../../projects/data/own-claim.ts";
-import { type Placement, type PlacementFacts, placementFrom } from "../../../projects/data/placement.ts";
-import { copiesAskedBy } from "../../../projects/labels.ts";
+import { type Placement, placementFrom } from "../../../projects/data/placement.ts";
+import { copiesAskedBy, DOMAIN_LABEL } from "../../../projects/labels.ts";
 import { isOfCluster, placementFacts, placementOf } from "../../plan/placements.ts";
 import type { ViewContext } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
-import { CONVERT, separate, share, whyNoId, whyOther, whyWaiting } from "./membership-texts.ts";
-import { localNetworksOf, namesakeHosts, recreateNetworks, wouldStayHere } from "./namesakes.ts";
-import { refusalOfFormerMember, refusalWithoutId } from "./refused-starts.ts";
+import { listedOf } from "../../state/projects.ts";
+import { refusalOfNewId } from "./choices.ts";
+import { share, whyOther, whyRefused } from "./membership-texts.ts";
+import { localNetworksOf, namesakeHosts, recreateNetworks } from "./namesakes.ts";
 
-type Records = Pick<ViewContext, "state" | "cluster" | "features" | "clock">;
+type Records = Pick<ViewContext, "state" | "cluster" | "features">;
 
 /** The fields of these three are those of project.proto's messages for PreviewData. */
 export interface PreviewRequest {
@@ -39,7 +38,7 @@ export interface ServicePreview {
 
 export interface DataPreview {
   readonly clusterId: string;
-  readonly membership: Membership["kind"] | "local";
+  readonly membership: Membership | "local";
   readonly explanation: string;
   readonly services: ServicePreview[];
 }
@@ -47,7 +46,7 @@ export interface DataPreview {
 interface Outcome {
   readonly membership: DataPreview["membership"];
   readonly explanation: Phrase;
-  /** Absent: no container would be on the cluster's networks. */
+  /** Absent: no container would be a member of the cluster's project. */
   readonly placement?: Placement;
 }
 
@@ -65,7 +64,7 @@ export function previewData(context: Records, { name: project, ids, services, ot
   const planned = services.map((one) => plannedContainer(context, project, one, data.get(one.name)));
   const { membership, explanation, placement } = outcomeOf(context, project, id, planned, services);
   const names = sorted([...services.map(({ name }) => name), ...(placement?.owners.map(({ name }) => name) ?? [])]);
-  const previews = names.flatMap((name): ServicePreview | [] => {
+  const previews = names.map((name): ServicePreview => {
     // A new service on another's volume has its owner before it starts.
     const inherited = placement?.owners.find((entry) => entry.name === name && entry.owner !== context.cluster?.self?.id);
     const owner = (present.owners.find((entry) => entry.name === name) ?? inherited)?.owner;
@@ -75,34 +74,31 @@ export function previewData(context: Records, { name: project, ids, services, ot
     // Clients reach a sidecar by the name of the service whose network it uses.
     const answersAs = requested?.sharesWith || name;
     const role = roleOf(placement, answersAs, requested !== undefined, (data.get(answersAs)?.paths ?? []).length > 0);
-    return role === null ? [] : { name, dataPaths: paths, owner: ownerName, ownerLeft: owner !== undefined && ownerName === "", role };
+    return { name, dataPaths: paths, owner: ownerName, ownerLeft: owner !== undefined && ownerName === "", role };
   });
   return { clusterId: present.id ?? "", membership, explanation: render(explanation, "compose"), services: previews };
 }
 
-/** Null: this host would neither have the service nor use it. */
-function roleOf(placement: Placement | undefined, name: string, isRequested: boolean, hasData: boolean): string | null {
-  const here = placement?.here;
-  const role = here?.roles.get(name) ?? (here?.keptHere.includes(name) ? "own" : undefined);
-  if (role !== undefined && (isRequested || here?.part.copies.has(name))) return role;
-  if (isRequested) return hasData || !here?.part.copies.has(name) ? "own" : "stateless";
-  return role !== undefined || here?.part.isKeptApart || here?.part.isSeparate ? null : "remote";
+function roleOf(placement: Placement | undefined, name: string, isRequested: boolean, hasData: boolean): string {
+  const copy = placement?.here?.copies.get(name);
+  if (copy?.role !== undefined) return copy.role;
+  if (!isRequested) return "remote";
+  return hasData || copy === undefined ? "own" : "stateless";
 }
 
 function plannedContainer(context: Records, project: string, service: PlannedService, data: DataFound | undefined): ListedContainer {
   const external = [...context.state.networks.values()].filter(({ name, composeName }) =>
     service.externalNetworks.includes(composeName ?? name),
   );
-  const domains = labelledDomainTexts(service.labels);
   return {
     project,
     composeName: service.name,
     networks: [...(service.spans ? [PLANNED_NETWORK] : []), ...external.map(({ id }) => id)],
     isRunning: true,
     copies: copiesAskedBy(service.labels),
+    hasDomain: Boolean(service.labels[DOMAIN_LABEL]),
     hasReadOnlyMount: service.mounts.some(({ readOnly }) => readOnly),
     ...(data?.paths[0] !== undefined && { dataPath: data.paths[0], dataSources: data.sources }),
-    ...(domains !== undefined && { domains }),
   };
 }
 
@@ -114,87 +110,47 @@ function outcomeOf(
   planned: readonly ListedContainer[],
   services: readonly PlannedService[],
 ): Outcome {
-  const now = placementFacts(context, project, context.clock.nowIso());
+  const now = placementFacts(context, project);
   if (now === null) return { membership: "local", explanation: say`This host isn't in a cluster, so all its data stays here.` };
   const spans = (network: string): boolean => network === PLANNED_NETWORK || isOfCluster(context, network);
-  if (!planned.some(({ networks }) => networks.some(spans))) return { membership: "local", explanation: whyLocal(context, project) };
-
-  const listed = [...now.listed.filter((one) => !planned.some(({ composeName }) => composeName === one.composeName)), ...planned];
-  const sharing = withOwnId(now.sharing, id, placementOf(context, project).id);
-  const facts = { ...now, listed, sharing, containers: now.containers && { ...now.containers, sharing } };
-  const atClaim = placementFrom(facts);
-  // A new id changes the network's labels, so Compose creates it again.
-  const isOnClusterNetwork = now.containers !== null && id === now.sharing.id;
-  const changed = isOnClusterNetwork ? undefined : refusalOfFormerMember(context, project, atClaim, sharing);
-  if (changed !== undefined) return refused(changed);
-  if (!isOnClusterNetwork && wouldStayHere(context, project, { sharing, listed, placement: atClaim }))
-    return ofCopyApart(context, project, facts, atClaim);
-  const local = id === now.sharing.id ? localNetworksOf(context, project) : [];
-  if (local.length > 0 && now.containers === null)
-    return {
-      membership: "local",
-      explanation: say`Its network is still only on this host. To join the cluster's, ${recreateNetworks(local)}.`,
-    };
-  const network = { name: `${project}_default`, hasIpam: true };
-  const refusal = atClaim.membership === undefined ? refusalWithoutId(context, project, network, listed) : undefined;
-  if (refusal !== undefined) return refused(refusal);
-
   const starting = services.filter(({ name }) => planned.some((one) => one.composeName === name && one.networks.some(spans)));
-  const containers: OwnContainers = {
-    running: new Map([
-      ...starting.map(({ name, labels }) => [name, { startedAt: now.now, labels }] as const),
-      ...(now.containers?.running ?? []),
-    ]),
-    listed,
-    isOfCluster: spans,
-    before: now.containers?.before,
-    sharing,
-  };
-  const placement = placementFrom({ ...facts, containers });
-  const isApart = placement.here!.part.isKeptApart || sharing.choice === "separate";
-  return { ...(isApart ? ofCopyApart(context, project, facts, placement) : ofMember(context, project, facts, placement)), placement };
+  if (starting.length === 0) return { membership: "local", explanation: whyLocal(context, project) };
+  const refusal = refusalOfNewId(context, project, id);
+  if (refusal !== undefined) return refused(refusal.phrase);
+
+  const staying = listedOf(context, project).filter((one) => !planned.some(({ composeName }) => composeName === one.composeName));
+  const running = new Map([...starting.map(({ name, labels }) => [name, labels] as const), ...(now.containers?.running ?? [])]);
+  const placement = placementFrom({
+    ...now,
+    sharing: withOwnId(now.sharing, id, placementOf(context, project)),
+    containers: { running, listed: [...staying, ...planned], isOfCluster: spans, before: now.containers?.before },
+  });
+  const { membership } = placement;
+  if (membership === "waiting") return refused(whyRefused(context, project));
+  if (membership === "other") return { membership, explanation: say`It would stay on this host: ${whyOther(context, project, id)}.` };
+  if (membership === "separate") {
+    const toShare = say`To use the cluster's data instead, run ${share(project)}`;
+    return { membership, explanation: say`You have separated it, so it only uses this host's containers. ${toShare}.` };
+  }
+  // A new id changes the network's labels, so Compose creates it again.
+  const local = id === now.sharing.id && now.containers === null ? localNetworksOf(context, project) : [];
+  if (local.length > 0) {
+    const explanation = say`Its network is still only on this host. To join the cluster's, ${recreateNetworks(local)}.`;
+    return { membership: "local", explanation };
+  }
+  const hosts = someOf(namesakeHosts(context, project));
+  const what = hosts === "" ? "No other host runs it yet" : `It is one project with the copy on ${hosts}`;
+  return { membership, placement, explanation: say`${what}. Only \`weft project move\` changes an owner.` };
 }
 
-const refused = ({ phrase }: WeftError): Outcome => ({
+const refused = (why: Phrase): Outcome => ({
   membership: "waiting",
-  explanation: say`Its containers wouldn't start, because ${phrase}.`,
+  explanation: say`It wouldn't start on the cluster's networks: ${why}.`,
 });
 
 function whyLocal(context: Records, project: string): Phrase {
   const what = say`No network of these services spans the cluster, so their data stays here`;
   const hosts = someOf(namesakeHosts(context, project));
-  if (hosts === "") return say`${what}. To change that, run ${CONVERT}.`;
-  return say`${what}. If this is the project ${project} on ${hosts}, copy all its Compose files from there, including the override.`;
-}
-
-function ofCopyApart(context: Records, project: string, { sharing, host }: PlacementFacts, placement: Placement): Outcome {
-  const { membership } = placement;
-  if (membership?.kind === "waiting")
-    return { membership: "waiting", explanation: say`It would wait: ${whyWaiting(context, project, placement, membership)}.` };
-  if (membership?.kind === "other")
-    return { membership: "other", explanation: say`It would stay apart: ${whyOther(context, project, placement, sharing.id)}.` };
-  const toShare = say`To use the cluster's data instead, run ${share(project)}`;
-  if (sharing.choice === "separate")
-    return { membership: "separate", explanation: say`You have separated it, so it only uses this host's containers. ${toShare}.` };
-  if (!host.mayDeploy)
-    return { membership: "separate", explanation: say`This host may not deploy, so it uses its own copies. ${toShare}.` };
-  const explanation = say`It has run here on its own, so it only uses this host's containers. ${toShare}, or else ${separate(project)}.`;
-  return { membership: "waiting", explanation };
-}
-
-function ofMember(context: Records, project: string, { sharing }: PlacementFacts, placement: Placement): Outcome {
-  const hosts = someOf(namesakeHosts(context, project));
-  if (placement.id !== undefined) {
-    const what = hosts === "" ? "No other host runs it yet" : `It is one project with the copy on ${hosts}`;
-    return { membership: "member", explanation: say`${what}. Only \`weft project move\` changes an owner.` };
-  }
-  const noId = (): Phrase => {
-    if (placement.idObstacle !== undefined)
-      return say`Its id has no effect yet, because ${whyNoId(context, project, placement, placement.idObstacle)}`;
-    if (sharing.id === undefined) return say`It has no id, so Weft guesses which copies belong together. ${CONVERT} gives it one`;
-    return say`Its id has no effect yet, because no server has started it with that id`;
-  };
-  const hasOwnData = [...placement.here!.roles.values()].includes("own");
-  const toShare = hasOwnData ? say` To use the data on ${hosts} instead of this host's, run ${share(project)}.` : "";
-  return { membership: hasOwnData ? "waiting" : "member", explanation: say`${noId()}.${toShare}` };
+  if (hosts === "") return say`${what}. To change that, run \`weft project convert --cluster\`.`;
+  return say`${what}. If this is the project ${project} on ${hosts}, run ${share(project)}.`;
 }

@@ -1,141 +1,76 @@
-// The rules of docs/data-owners.md, as a table. Host a owns `db` of the project with the id "production", and has run `web`
-// with a domain. Each row says what happens on host b.
+// The rules of docs/data-owners.md as one table, on a simulated cluster (test/support/sim/data-stories.ts explains the steps).
+//
+// The servers a, b and c and the laptop l have the same files. Each row ends with a start. Its outcome is "refused", or says for each host
+// whose `db` its app gets: "b>a" means that the app on b uses the data on a.
 import { describe, expect, it } from "vitest";
-import type { ListedContainer } from "../../../../src/projects/claim.ts";
-import { type ProjectOnHost, projectOnHost } from "../../../../src/projects/data/hosts.ts";
-import { type PlacementFacts, placementFrom } from "../../../../src/projects/data/placement.ts";
-import { NO_SHARING, type Owners, type Sharing } from "../../../../src/projects/data-records.ts";
+import { DataStory } from "../../../support/sim/data-stories.ts";
 
-type Service = Omit<ListedContainer, "project" | "networks">;
+type Row = readonly [rule: string, before: string, start: string, outcome: string];
 
-const ID = "production";
-const MONDAY = "2027-01-04T00:00:00.000Z";
-const TUESDAY = "2027-01-05T00:00:00.000Z";
+const REFUSED = "refused";
+const UP = "up db app";
+const A = `a ${UP}`;
+const B = `b ${UP}`;
+const SHARED = `${A}, b share, ${B}`;
 
-const DB: Service = { composeName: "db", dataPath: "/data", copies: "none", domains: [] };
-const WEB: Service = { composeName: "web", copies: "implied", domains: ["shop.example.com"] };
-const STAGING: Service = { ...WEB, domains: ["staging.example.com"] };
-
-const ROW: Owners = {
-  id: ID,
-  services: [{ name: "db", owner: "a", since: MONDAY, hasData: true, copies: "false", domains: [], had: [] }],
-  domains: { db: [], web: ["shop.example.com"] },
+const RULES: Readonly<Record<string, readonly Row[]>> = {
+  "a project belongs to the host that starts it first": [
+    ["which needs no command", "", B, "b>b"],
+    ["also while it is down", `${A}, a down`, B, REFUSED],
+    ["also without data", "a up app, a down", "b up app", REFUSED],
+    ["also if that is a laptop", `l ${UP}`, A, REFUSED],
+    ["until `weft project rm`", `${A}, a down, a forget`, B, "b>b"],
+    ["but only on the cluster's networks", A, "b bridge db app", "a>a b>b"],
+  ],
+  "on any other host, its containers don't start until somebody chooses": [
+    ["with a database", A, B, REFUSED],
+    ["with only the app", A, "b up app", REFUSED],
+    ["with the same domain", "a up db app:site", "b up db app:site", REFUSED],
+    ["with the same id", `a id one, b id one, ${A}`, B, REFUSED],
+    ["on a laptop", A, "l up app", REFUSED],
+    ["after `down` on a host that ran it before `join`", `${A}, c ${UP}, c join, c down`, `c ${UP}`, REFUSED],
+    ["but what runs there keeps its data through a reboot", `${A}, c ${UP}, c join`, "c reboot", "a>a c>c"],
+    ["`share` gives it the owner's data", `${A}, b share`, B, "a>a b>a"],
+    ["whatever its domain", "a up db app:site, b share", "b up db app:other", "a>a b>a"],
+    ["also on a laptop", `${A}, l share`, `l ${UP}`, "a>a l>a"],
+    ["also before any host has started it", `b share, ${A}`, B, "a>a b>a"],
+    ["also while the owner is gone, and twice", `${B}, b crash, a waits, a share, a share, ${A}`, "b reboot", "a>b b>b"],
+    ["and holds through `down` and reboots", `${SHARED}, b down, b reboot`, B, "a>a b>a"],
+    ["but not for a new project with its name", `${SHARED}, a down, b down, a forget, l ${UP}`, B, REFUSED],
+    ["`separate` gives it its own data", `${A}, b separate`, B, "a>a b>b"],
+    ["and holds through `down` and reboots", `${A}, b separate, ${B}, b down, b reboot`, B, "a>a b>b"],
+    ["another id counts as `separate`", `a id one, b id two, ${A}`, B, "a>a b>b"],
+    ["also if the project has none", `b id two, ${A}`, B, "a>a b>b"],
+    ["also after `share`", `a id one, ${SHARED}, b down, b id two`, B, "a>a b>b"],
+    ["but a member can't get the project's first id", `${SHARED}, b down, b id two`, B, REFUSED],
+    ["a member starts without a manager", `${SHARED}, b stop, a crash, b waits, b reboot, a reboot`, "b start", "a>a b>a"],
+    ["a first start needs one", "a crash, b waits", B, REFUSED],
+    ["unless it is separate", "a crash, b waits, b separate", B, "b>b"],
+  ],
+  "only `weft project move` changes the owner of data": [
+    ["not `down`", `${A}, b share, a down`, B, "b>"],
+    ["not `rm`", `${A}, b share, a rm db`, B, "a> b>"],
+    ["not the removal of its host", `${B}, a share, b crash, a expel b`, A, "a>"],
+    ["not a domain", "a up db:vault app, b share", "b up db:vault app", "a>a b>a"],
+    ["but `move`", `${SHARED}, a stop db, a move shop/db b`, "a start", "a>b b>b"],
+    ["which also makes a host a member", `${A}, a stop db, a move shop/db b`, B, "a>b b>b"],
+    ["and labels give each host a copy", "a up db:copies app, b share", "b up db:copies app", "a>a b b>a b"],
+  ],
 };
 
-interface Row {
-  readonly starts: readonly Service[];
-  /** Unless it says otherwise, the host's files have the project's id. */
-  readonly remembers?: Partial<Sharing>;
-  readonly hasNoId?: true;
-  readonly facts?: Partial<PlacementFacts>;
-}
-
-function factsOf({ starts, remembers, hasNoId, facts }: Row): PlacementFacts {
-  const sharing = { ...NO_SHARING, ...(!hasNoId && { id: ID }), ...remembers };
-  const listed = starts.map((one) => ({ ...one, project: "shop", networks: ["network"], isRunning: true }));
-  const running = new Map(starts.map(({ composeName }) => [composeName, { startedAt: TUESDAY, labels: {} }]));
-  return {
-    row: ROW,
-    seen: [],
-    host: { node: "b", name: "b", number: 2, mayDeploy: true },
-    others: [],
-    containers: { running, listed, isOfCluster: () => true, before: undefined, sharing },
-    listed,
-    sharing,
-    mayMove: true,
-    isMember: () => true,
-    hasNetwork: () => false,
-    now: TUESDAY,
-    ...facts,
-  };
-}
-
-/** Host a, while it runs these services. */
-function onA(...starts: Service[]): ProjectOnHost[] {
-  const host = { node: "a", name: "a", number: 1, mayDeploy: true };
-  const { claimed } = placementFrom(factsOf({ starts, facts: { host } })).here!;
-  return [projectOnHost(host, { names: [], services: [], ...claimed })];
-}
-
-/** "member: db is spare; a owns db" */
-function outcomeOf(row: Row): string {
-  const { membership, owners, here } = placementFrom(factsOf(row));
-  const roles = Array.from(here!.roles, ([name, role]) => `${name} is ${role}`).join(", ");
-  return `${membership?.kind}: ${roles || "no copy"}; ${owners.map(({ name, owner }) => `${owner} owns ${name}`).join(", ")}`;
-}
-
-function table(rows: readonly (readonly [sentence: string, row: Row, outcome: string])[]): void {
-  it.each(rows)("%s", (_, row, outcome) => expect(outcomeOf(row)).toBe(outcome));
-}
-
-const SPARE = "member: db is spare; a owns db";
-const COPIES = { ...DB, copies: "true" };
-const VAULT: Service = { ...WEB, dataPath: "/vault", copies: "false" };
-const READING = { ...WEB, copies: "false", hasReadOnlyMount: true };
-
-describe("the same name and id are one project", () => {
-  table([
-    ["the first server to start a service owns its data", { starts: [DB], facts: { row: undefined } }, "member: db is owner; b owns db"],
-    ["an app uses the owner's data", { starts: [WEB] }, "member: no copy; a owns db"],
-    ["a second copy is a spare", { starts: [DB, WEB] }, SPARE],
-    ["also without a domain", { starts: [DB] }, SPARE],
-    [
-      "a domain doesn't ask for copies of data",
-      { starts: [{ ...VAULT, copies: "implied" }], facts: { others: onA({ ...VAULT, copies: "implied" }) } },
-      "member: web is spare; a owns db, a owns web",
-    ],
-    ["weft.copies on both hosts does", { starts: [COPIES], facts: { others: onA(COPIES) } }, "member: db is copy; a owns db"],
-    ["but not only on the copy", { starts: [COPIES], facts: { others: onA(DB) } }, SPARE],
-    ["or only on the owner", { starts: [DB], facts: { others: onA(COPIES) } }, SPARE],
-    [":ro beats the label that converting writes", { starts: [READING], facts: { others: onA(READING) } }, "member: no copy; a owns db"],
-    [
-      "without a domain, that label gives an owner to a service without data",
-      { starts: [{ composeName: "cron", copies: "false", hasReadOnlyMount: true, domains: [] }] },
-      "member: cron is owner; b owns cron, a owns db",
-    ],
-  ]);
+describe.each(Object.entries(RULES))("%s", (_, rows) => {
+  it.each(rows)("%s: %s, and then %s", async (_rule, before, start, outcome) => {
+    const story = await DataStory.begin(/\bl /.test(`${before} ${start}`) ? "a b l" : "a b");
+    if (before !== "") await story.tell(before);
+    const databases = story.databases();
+    if (outcome === REFUSED) await expect(story.tell(start)).rejects.toThrow("`weft project separate shop`");
+    else await story.tell(`${start}, a waits`);
+    expect(story.databases()).toBe(outcome === REFUSED ? databases : outcome);
+  });
 });
 
-describe("only `weft project move` changes an owner", () => {
-  const movedTo = (since: string): PlacementFacts["seen"] => [{ name: "db", owner: "b", since }];
-  table([
-    ["not `down` on the owner", { starts: [DB], facts: { others: [] } }, SPARE],
-    ["not `rm` on the owner", { starts: [DB], facts: { others: onA(WEB) } }, SPARE],
-    ["not the removal of its host", { starts: [DB], facts: { isMember: () => false } }, SPARE],
-    ["not a backup from before a move", { starts: [DB], facts: { seen: movedTo(TUESDAY) } }, "member: db is owner; b owns db"],
-    ["not a host that has missed a move", { starts: [DB], facts: { seen: movedTo("2027-01-03T00:00:00.000Z") } }, SPARE],
-  ]);
-});
-
-describe("another id is another project", () => {
-  const OTHER = "other: db is own, web is own; a owns db";
-  table([
-    ["also with the same domain", { starts: [DB, WEB], remembers: { id: "staging" } }, OTHER],
-    ["also on a host that has run the project", { starts: [DB, WEB], remembers: { id: "staging", joined: ID } }, OTHER],
-    ["so is a new copy without an id", { starts: [DB, WEB], hasNoId: true }, OTHER],
-    ["but not one that ran before the project got its id", { starts: [DB, WEB], hasNoId: true, remembers: { joined: "" } }, SPARE],
-    ["and so is a new copy with an id, if the project has none", { starts: [DB, WEB], facts: { row: { services: ROW.services } } }, OTHER],
-  ]);
-});
-
-describe("people copy files", () => {
-  const WAITING = "waiting: db is own, web is own; a owns db";
-  const alone = { names: ["db"], data: ["db"], domains: [], hasIpam: false };
-  const laptop = { host: { node: "l", name: "l", number: 3, mayDeploy: false } };
-  table([
-    ["a copy waits if its data has been in use", { starts: [DB, WEB], remembers: { alone } }, WAITING],
-    ["until `share`", { starts: [DB, WEB], remembers: { alone, choice: "shared" } }, SPARE],
-    ["a copy waits if it has other domains", { starts: [DB, STAGING] }, WAITING],
-    ["or none", { starts: [DB, { ...WEB, domains: [] }] }, WAITING],
-    ["also on a host that has run the project", { starts: [DB, STAGING], remembers: { joined: ID, domains: ROW.domains! } }, WAITING],
-    [
-      "but not because the owner has changed its domain",
-      { starts: [DB, WEB], remembers: { joined: ID, domains: ROW.domains! }, facts: { others: onA(DB, STAGING) } },
-      SPARE,
-    ],
-    ["`separate` holds although the id matches", { starts: [DB], remembers: { choice: "separate" } }, "separate: db is own; a owns db"],
-    ["a laptop uses the cluster's data", { starts: [WEB], facts: laptop }, "member: no copy; a owns db"],
-    ["unless it has its own copy", { starts: [DB, WEB], facts: laptop }, "separate: db is own, web is own; a owns db"],
-    ["or has had one", { starts: [WEB], remembers: { own: ["db"] }, facts: laptop }, "separate: web is own; a owns db"],
-  ]);
+it("of two hosts that start at once, one is refused, and its error names both commands", async () => {
+  const story = await DataStory.begin("a b c");
+  await expect(story.tell(`${B} & c ${UP}`)).rejects.toThrow(/`weft project share shop`.*`weft project separate shop`/);
+  expect(["b>b", "c>c"]).toContain(story.databases());
 });
