@@ -5,6 +5,7 @@ import { pino } from "pino";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ROOT } from "../../../src/base/paths.ts";
 import { STOP_MS, Teardown } from "../../../src/daemon/teardown.ts";
+import { timersLeftBy } from "../../support/fakes/own-timers.ts";
 
 let said: string[];
 let stopped: string[];
@@ -23,13 +24,16 @@ it("goes on after ten seconds with a step that doesn't end, and names it", async
   teardown.push("store", () => stopped.push("store"));
   teardown.push("cluster", never);
   teardown.push("API", () => stopped.push("API"));
-  const run = teardown.run();
-  await vi.advanceTimersByTimeAsync(9_999);
-  expect([stopped, said]).toEqual([["API"], []]);
-  await vi.advanceTimersByTimeAsync(1);
-  await run;
+  const left = await timersLeftBy(async (install) => {
+    install();
+    const run = teardown.run();
+    await vi.advanceTimersByTimeAsync(9_999);
+    expect([stopped, said]).toEqual([["API"], []]);
+    await vi.advanceTimersByTimeAsync(1);
+    await run;
+  });
   expect([stopped, said]).toEqual([["API", "store"], ["cannot stop cluster within 10.0 s: ending without waiting for it"]]);
-  expect(vi.getTimerCount()).toBe(0);
+  expect(left.join("\n\n")).toBe("");
 });
 
 it("goes on after a step that fails, also if that was late", async () => {
