@@ -59,7 +59,7 @@ export class ClusterProjectRows implements ProjectRows {
     if (!agent?.isConnected) throw unavailable("no manager of the cluster answers");
     if (agent.replica.unreadable.has(key)) throw unavailable(`the cluster's row ${key} is damaged`);
     const creation = this.#options.call((link) => link.changeProject({ key, before: null, after: owners as Json }), true);
-    if ((await creation.catch(ifPreviousManager)) === null) return;
+    if ((await creation.catch((error: unknown) => ifPreviousManager(error, agent.replica.managers.values()))) === null) return;
     await agent.known(({ projectRows }) => projectRows.has(key));
     if (!agent.replica.projectRows.has(key)) throw unavailable("the manager's answer hasn't arrived");
   }

@@ -1,5 +1,5 @@
 // What a cluster needs while it may have hosts of 0.7.0.
-import { forbidden, unavailable, WeftError } from "../base/errors.ts";
+import { forbidden, hasCode, unavailable } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { awaitsUpgrade, PREVIOUS_RELEASE, type WithFeatures } from "./hosts.ts";
 
@@ -13,8 +13,8 @@ export const NEEDS_OF_PREVIOUS_RELEASE = { "tcp-fallback": `all its hosts need W
 export const BEGIN_FAULT_FIELDS = { supportsReset: true };
 
 /** For the `catch` of a worker that creates a project's row, which 0.7.0 doesn't allow. Its copy of the rows then decides alone. */
-export function ifPreviousManager(error: unknown): null {
-  if (error instanceof WeftError && error.message.includes("projects are changed only on managers")) return null;
+export function ifPreviousManager(error: unknown, managers: Iterable<WithFeatures>): null {
+  if (hasCode(error, "FORBIDDEN") && [...managers].some(awaitsUpgrade)) return null;
   throw error;
 }
 

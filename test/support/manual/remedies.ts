@@ -7,9 +7,9 @@ const RESTART = "Restart the container.";
 const ENCRYPT = "Recreate it with [encryption](encryption.md#plain-networks).";
 const MANAGERS = "Start a manager, or [recover](high-availability.md#when-managers-are-lost).";
 const CLUSTER_PORTS = "Open [the cluster's ports](clusters.md#ports).";
-const SHARE = "[Share or separate](projects.md#projects-with-the-same-name) the project.";
+const SHARE = "[Share or separate](data-owners.md#sharing-and-separating) the project.";
 const RECREATE = "Recreate the network with the [`weft project apply`](converting.md#changing-a-network) that it names.";
-const ONE_COPY = "Back up all copies, and [choose one](projects-without-id.md#moving-data).";
+const ONE_COPY = "Back up all copies, and [choose one](data-owners.md#moving-data).";
 const DEPLOY = "[Let the host deploy](clusters.md#who-may-deploy), if you trust it.";
 const KEYS = "Let it [run a front door](front-doors.md), if you trust it.";
 const OTHER_PORT = "Stop that program, or publish another port.";
@@ -178,9 +178,9 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "ports-behind-lan": "Give another network a higher `gw_priority`, or remove the ports.",
   "ports-docker-proxy": "Publish them with the label `weft.publish`.",
   "ports-one-family": "Add the other IP version to its network.",
-  "project-other": "Give it the same id if both are one project. Otherwise `weft project separate` ends the note.",
+  "project-other": "`weft project separate` ends the note.",
   "project-waiting": SHARE,
-  "project-not-joined": "[Convert it for the cluster](projects.md#from-one-host-to-a-cluster).",
+  "project-not-joined": "[Share it](data-owners.md#sharing-and-separating) again, which recreates its network.",
   "project-not-separated": RECREATE,
   "record-damaged": "[Restore a backup](operations.md#damaged-state), or remove the object.",
   "restart-failed": "[Fix the error that it quotes](upgrade.md#if-the-new-daemon-cant-start), and restart Weft.",
@@ -191,7 +191,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "rules-outdated": "Add the entries that it names, and recreate the container.",
   "sandbox-left-out": "Connect it again.",
   "sandboxes-hidden": "Start it without options such as ProtectSystem=.",
-  "second-copy": "Stop it, or [separate the project](projects.md#projects-with-the-same-name).",
+  "second-copy": "Stop it, or [separate the project](data-owners.md#sharing-and-separating).",
   "service-local": "Use only the cluster's networks, for a service on all hosts.",
   "service-not-restored": "Fix the error that it quotes. Weft keeps trying.",
   "service-port-restricted": NAME_ADDRESS,

@@ -3,7 +3,6 @@ import type { Omissions } from "./omission.ts";
 
 export const CONTAINERS: Omissions = {
   "docs/projects.md": { hasNoCommands: true },
-  "docs/projects-without-id.md": { hasNoExample: true, hasNoCommands: true },
   "docs/docker-bridge.md": { hasNoExample: true, hasNoCommands: true },
   "docs/data-owners.md": { hasNoExample: true, hasNoCommands: true },
   "docs/labels.md": { hasNoCommands: true },
