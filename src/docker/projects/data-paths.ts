@@ -1,13 +1,14 @@
 // Finds where Docker's Compose containers have data (src/projects/data/mounts.ts).
 //
-// It reads dockerd's mountinfo and the options of volumes, and never touches a mounted folder, which would hang with a dead NFS server.
+// It reads dockerd's mountinfo and the options of volumes. It never touches a network file system, which would hang with a dead server.
 
-import { readFileSync } from "node:fs";
+import { lstatSync, readFileSync, readlinkSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { z } from "zod";
 import { orNull } from "../../base/errors.ts";
 import { memo } from "../../base/memo.ts";
 import { fileSystemAt } from "../../netns/dockerd.ts";
-import { type DataFound, dataOf, isData, type Mount, type PlannedService } from "../../projects/data/mounts.ts";
+import { type DataFound, dataOf, isData, type Mount, mayHang, type PlannedService } from "../../projects/data/mounts.ts";
 import { startOf } from "../../records/compose-start.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import { type Listed, ownerAmong } from "../mirror/answers.ts";
@@ -18,6 +19,27 @@ const volumeOptions = z.object({ MountType: z.string(), MountOpts: z.string(), M
 
 const fileSystemIn = (pid: number | null, path: string): string | null =>
   pid === null ? null : orNull(() => fileSystemAt(readFileSync(`/proc/${pid}/mountinfo`, "utf8"), path));
+
+const LINKS_MAX = 8;
+
+/** False if it is unknown, or missing: Docker then creates a folder. Links are followed here, because they may lead to a file server. */
+function isFileIn(pid: number | null, path: string, links = 0): boolean {
+  const parts = path.split("/").filter((part) => part !== "");
+  let folder = "/";
+  for (const [at, part] of parts.entries()) {
+    const next = join(folder, part);
+    const seen = `/proc/${pid}/root${next}`;
+    const stats = mayHang(fileSystemIn(pid, next)) ? null : orNull(() => lstatSync(seen));
+    if (stats === null) return false;
+    if (stats.isSymbolicLink()) {
+      const target = links < LINKS_MAX ? orNull(() => readlinkSync(seen)) : null;
+      return target !== null && isFileIn(pid, resolve(folder, target, ...parts.slice(at + 1)), links + 1);
+    }
+    if (!stats.isDirectory()) return true;
+    folder = next;
+  }
+  return false;
+}
 
 function fileSystemOfVolume(pid: number | null, options: z.infer<typeof volumeOptions> | null): string | null {
   // An ordinary volume belongs to its host, even if Docker's folder is on a file server.
@@ -34,9 +56,10 @@ function fileSystemOf(pid: number | null, { Type, Source }: Mount): string | nul
   return fileSystemOfVolume(pid, options);
 }
 
-const writableData = memo((container: Listed, pid: () => number | null): readonly Mount[] =>
-  (container.Mounts ?? []).filter((mount) => isData(mount, (one) => fileSystemOf(pid(), one))),
-);
+const writableData = memo((container: Listed, pid: () => number | null): readonly Mount[] => {
+  const isFile = (path: string): boolean => isFileIn(pid(), path);
+  return (container.Mounts ?? []).filter((mount) => isData(mount, (one) => fileSystemOf(pid(), one), isFile));
+});
 
 /** Leaves out the containers without data. */
 export function dataPaths(dockerd: Pick<Dockerd, "pid">, all: readonly Listed[]): ReadonlyMap<Listed, DataFound> {
@@ -66,13 +89,14 @@ export function plannedDataPaths(
   folder: string,
 ): ReadonlyMap<string, DataFound> {
   const pid = dockerd.pid();
+  const isFile = (path: string): boolean => isFileIn(pid, path);
   const mounted = services.map((service) => {
     const planned = service.mounts.map(({ type, source, target, readOnly, volumeOptions: { type: MountType, o = "", device = "" } }) => {
       const mount: Mount = { Type: type, Source: source || `${service.name}:${target}`, Destination: target, RW: !readOnly };
       const options = MountType === undefined ? null : { MountType, MountOpts: o, MountDevice: device };
       return { mount, fileSystem: type === "bind" ? fileSystemIn(pid, source) : fileSystemOfVolume(pid, options) };
     });
-    const writable = planned.filter(({ mount, fileSystem }) => isData(mount, () => fileSystem));
+    const writable = planned.filter(({ mount, fileSystem }) => isData(mount, () => fileSystem, isFile));
     return { service, mounts: planned.map(({ mount }) => mount), writableData: writable.map(({ mount }) => mount), folder };
   });
   const found = dataOf(mounted, ({ service }) => mounted.find((other) => other.service.name === service.sharesWith));

@@ -32,19 +32,28 @@ export interface PlannedService {
 
 /** Few people mount these read-only, although their containers only watch or control the host. */
 const OF_SYSTEM = [
-  /^\/(run|var\/run|var\/log|etc|dev|proc|sys|lib\/modules|usr\/share\/zoneinfo)(\/|$)/,
+  /^\/(run|var\/run|var\/log|dev|proc|sys|lib\/modules|usr\/share\/zoneinfo)(\/|$)/,
   /^\/(var\/lib\/docker(\/containers|\/volumes)?\/?)?$/,
+  // Docker creates a folder for /etc/timezone on the many systems that lack this file.
+  /^\/etc(\/localtime|\/timezone)?\/?$/,
 ];
 const FOR_LOGS_AND_CACHES = [/^\/(run|var\/run|var\/log|var\/cache)(\/|$)/, /^\/tmp\/?$/, /\/(logs|\.?cache)\/?$/];
 
 /** Their types in mountinfo, and in the options of Docker's local volumes. */
 const NETWORK_FILE_SYSTEM = /^(nfs4?|cifs|smb3|ceph|lustre|(fuse\.)?glusterfs|fuse\.(ceph-fuse|juicefs|rclone|s3fs|sshfs))$/;
 
-/** `fileSystemOf` returns the type of the file system with the mount's files. Null: it is unknown. */
-export function isData(mount: Mount, fileSystemOf: (mount: Mount) => string | null): boolean {
+/** Reports whether looking at a file may hang on this type of file system. Null: the type is unknown. */
+export const mayHang = (type: string | null): boolean => type === null || NETWORK_FILE_SYSTEM.test(type) || /^(fuse|autofs)/.test(type);
+
+/**
+ * `fileSystemOf` returns the type of the file system with the mount's files, or null if it is unknown. `isFile` reports whether a path on
+ * the host is known to be a single file.
+ */
+export function isData(mount: Mount, fileSystemOf: (mount: Mount) => string | null, isFile?: (path: string) => boolean): boolean {
   const { Type, Source, Destination = "", RW } = mount;
   if (!RW || !["volume", "bind"].includes(Type)) return false;
   if (Type === "bind" && OF_SYSTEM.some((paths) => paths.test(Source))) return false;
+  if (Type === "bind" && Source.startsWith("/etc/") && isFile?.(Source)) return false;
   if (FOR_LOGS_AND_CACHES.some((paths) => paths.test(Destination))) return false;
   return !NETWORK_FILE_SYSTEM.test(fileSystemOf(mount) ?? "");
 }

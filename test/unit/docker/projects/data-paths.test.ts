@@ -1,11 +1,11 @@
 // Where Docker's containers have data. This process stands in for dockerd, whose files are then below its root.
 // @needs linux
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import type { Listed } from "../../../../src/docker/mirror/answers.ts";
-import { dataPaths } from "../../../../src/docker/projects/data-paths.ts";
+import { dataPaths, plannedDataPaths } from "../../../../src/docker/projects/data-paths.ts";
 import { fileSystemAt } from "../../../../src/netns/dockerd.ts";
 import type { Mount } from "../../../../src/projects/data/mounts.ts";
 
@@ -45,6 +45,31 @@ it("leaves out a volume on a file server, but not one whose options can't be rea
   const bound = volume("bound", "/data", true, { MountType: "none", MountOpts: "bind", MountDevice: folder });
   const damaged = volume("damaged", "/data", true, { MountType: 1 });
   expect(pathsOf([nfs, bound, damaged].map((mount, at) => container(`${at}`, "shop", [mount])))).toEqual([undefined, "/data", "/data"]);
+});
+
+it("counts folders under /etc, also missing ones, but no single files", () => {
+  symlinkSync("/etc/passwd", join(folder, "to-file"));
+  symlinkSync(".", join(folder, "to-folder"));
+  symlinkSync("loop", join(folder, "loop"));
+  // A test can't create links in /etc.
+  const [toFile, toFolder, loop] = ["to-folder/to-file", "to-folder", "loop"].map((name) => `/etc/..${folder}/${name}`);
+  const data = ["/etc/../usr", "/etc/weft-test-missing", toFolder!, loop!];
+  const sources = ["/etc", "/etc/passwd", toFile!, ...data];
+  const all = sources.map((Source) => container(Source, Source, [{ Type: "bind", Source, Destination: "/data", RW: true }]));
+  expect(Array.from(dataPaths({ pid: () => process.pid }, all).keys(), ({ Id }) => Id)).toEqual(data);
+
+  const services = sources.map((source) => ({
+    name: source,
+    labels: {},
+    mounts: [{ type: "bind", source, target: "/data", readOnly: false, volumeOptions: {} }],
+    spans: true,
+    sharesWith: "",
+    externalNetworks: [],
+  }));
+  const withData = (pid: number | null): string[] =>
+    [...plannedDataPaths({ pid: () => pid }, services, "")].flatMap(([name, { paths }]) => (paths.length > 0 ? name : []));
+  expect(withData(process.pid)).toEqual(data);
+  expect(withData(null)).toEqual(sources.slice(1));
 });
 
 it("finds a folder's file system in mountinfo", () => {
