@@ -253,8 +253,9 @@ export function clusterHandlers(
       return { warnings: [...(await cluster.leave(force))] };
     },
     async Recover({ force }) {
+      const replaced = cluster.hasOriginal;
       const warnings = await cluster.recover(force);
-      return { status: status(), warnings: [...warnings] };
+      return { status: status(), warnings: [...warnings], replaced };
     },
     async StoreStatus() {
       const { etcd, members, revision, ...store } = await cluster.storeStatus();

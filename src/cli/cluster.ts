@@ -177,14 +177,20 @@ function registerLeave(parent: Command, host: CliRun): void {
 function registerRecover(parent: Command, host: CliRun): void {
   addCommand<{ force?: boolean }>(parent, host, {
     usage: "recover",
-    summary: "Let this standby manager serve the cluster in place of a lost one",
+    summary: "Let this standby manager serve the cluster in place of a lost one, or this clone replace its original",
     examples: ["weft cluster recover", "weft cluster recover --force      # even if the other manager answers"],
     async run(session, _, { force = false }) {
-      const { status, warnings } = await session.client.call("cluster", "Recover", { force });
+      const { status, warnings, replaced } = await session.client.call("cluster", "Recover", { force });
       session.reportWarnings(warnings);
-      session.printObject(clusterDocument(status!), () => "This host now serves the cluster. The other hosts follow it automatically.\n");
+      const result = replaced
+        ? "This host has replaced its original, which stays out of the cluster if it starts again."
+        : "This host now serves the cluster. The other hosts follow it automatically.";
+      session.printObject(clusterDocument(status!), () => `${result}\n`);
     },
-  }).option("-f, --force", "take over even if another manager serves or has newer changes, which are then lost");
+  }).option(
+    "-f, --force",
+    "replace a clone's original, or take over even if another manager serves or has newer changes, which are then lost",
+  );
 }
 
 function statusLines(status: ClusterStatusResponse__Output, nowMs: number): [string, string][] {

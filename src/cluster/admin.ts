@@ -139,7 +139,9 @@ export interface ClusterAdmin {
   ): Promise<readonly string[]>;
   /** Returns warnings. */
   leave(force: boolean): Promise<readonly string[]>;
-  /** Makes this standby manager serve the cluster. Returns what may be missing. */
+  /** Whether this machine may be a clone, so that `recover` lets it replace its original. */
+  readonly hasOriginal: boolean;
+  /** Makes this standby manager serve the cluster, or this clone replace its original. Returns what may be missing. */
   recover(force: boolean): Promise<readonly string[]>;
   storeStatus(): Promise<ClusterStoreStatus>;
   backup(): Promise<{ readonly document: Buffer; readonly warnings: readonly string[] }>;

@@ -60,6 +60,8 @@ const SUCCESSION_CHECK_MS = 5000;
 const MOVE_MS = 15_000;
 const RETRY_MS = 50;
 const SEED_PURPOSE = "encrypted networks";
+const MAY_BE_MISSING =
+  "changes to the cluster since this host was copied are missing: check `weft network ls`, `weft node ls`, and the owners in `weft project ls`";
 
 export class Cluster implements ClusterView, ClusterAdmin {
   readonly #options: ClusterOptions;
@@ -110,7 +112,18 @@ export class Cluster implements ClusterView, ClusterAdmin {
     removed: () => {
       if (!this.#isLeaving) this.onRemoved();
     },
-    cleared: () => this.onCleared(),
+    cleared: () => {
+      this.onCleared();
+      void this.#host?.follow();
+    },
+    held: (takesPart) => {
+      if (this.#phase !== "running") return;
+      // After another change, the next refusal leads here again.
+      if (!takesPart || this.#isChanging) return void this.#host?.follow();
+      this.#change(() => this.#restartMember(), true).catch((error: Error) =>
+        this.#options.log.error({ err: error }, "this clone can't stop taking part in the cluster"),
+      );
+    },
     changed: (changes) => {
       this.#host?.changed(changes);
       const hasReports = [...changes.nodes.values()].some(({ before, after }) => before?.doorReport !== after?.doorReport);
@@ -204,6 +217,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     this.#successionChecks = job(
       "succession",
       async () => {
+        if (this.#agent?.manager?.isBehind) await this.#agent.cloneCheck.holdIfReplaced();
         if (this.#agent === null || !(await this.#succession.isReplaced()) || this.#isChanging) return;
         await this.#change(() => this.#succession.retire(), true);
       },
@@ -313,7 +327,9 @@ export class Cluster implements ClusterView, ClusterAdmin {
   // ── for the controller ──
 
   get self(): Self | null {
-    return this.#agent === null ? null : { id: this.#agent.membership.self.id, isManager: this.#agent.isManager };
+    if (this.#agent === null) return null;
+    const { membership, isManager, cloneCheck } = this.#agent;
+    return { id: membership.self.id, isManager, ...(cloneCheck.isUnaccepted && { isClone: true }) };
   }
 
   /** Reports whether this host is known to be in no cluster. */
@@ -448,14 +464,31 @@ export class Cluster implements ClusterView, ClusterAdmin {
     return await this.#change((host) => this.#joining.join(host, request));
   }
 
+  get hasOriginal(): boolean {
+    return this.#agent !== null && (this.#agent.cloneCheck.isApart || this.#agent.cloneCheck.isUnaccepted);
+  }
+
   async recover(force: boolean): Promise<readonly string[]> {
-    const { replica, cloneCheck, isManager } = this.#require();
+    const { replica, cloneCheck } = this.#require();
     const before = replica.cluster;
-    if (cloneCheck.isApart && !(force && isManager)) throw forbidden(cloneCheck.refusal);
-    if (cloneCheck.isApart && !(await cloneCheck.replaceOriginal()))
-      throw forbidden("this host is a clone, and can't replace the original while that is running: shut the original down first");
-    const warnings = await this.#change(() => this.#succession.recover(force), true);
+    const replaces = this.hasOriginal;
+    if (replaces && !force) throw forbidden(cloneCheck.refusal);
+    const warnings = await this.#change(() => (replaces ? this.#replaceOriginal() : this.#succession.recover(force)), true);
     return [...warnings, ...authorityWarnings(before, this.#require().replica.cluster)];
+  }
+
+  /** Only the clone of the serving manager brings its own rows, which hosts then follow even if theirs are newer. */
+  async #replaceOriginal(): Promise<readonly string[]> {
+    const { cloneCheck, manager } = this.#require();
+    await cloneCheck.replaceOriginal();
+    if (manager === null) await this.#restartMember();
+    else await this.#succession.recover(true);
+    this.onCleared();
+    return manager === null ? [] : [MAY_BE_MISSING];
+  }
+
+  #restartMember(): Promise<void> {
+    return this.#reopen(async () => {});
   }
 
   async storeStatus(): Promise<ClusterStoreStatus> {

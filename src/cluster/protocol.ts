@@ -83,6 +83,8 @@ export interface HostFacts {
   readonly mayBeAbsent?: boolean;
   /** As in the host's row. Absent: it has no public address and no site. */
   readonly location?: HostLocation;
+  /** As in the host's row, which keeps the latest. Absent or empty: never. */
+  readonly replacedAt?: string;
 }
 
 export interface FollowRequest extends HostFacts {
@@ -97,6 +99,8 @@ export interface FollowRequest extends HostFacts {
   readonly starts: readonly string[];
   /** Whether the host has found itself on another machine, so that a host with the same identity goes first. */
   readonly mayBeClone?: boolean;
+  /** Whether that is certain, so that a manager or an owner of data must wait for an administrator. */
+  readonly onOtherMachine?: boolean;
   /** Keys of rows that the copy has and a restored list lacked: see member/lost-rows.ts. */
   readonly missing?: readonly string[];
   /** Whether the caller can do with the endpoints of its own networks: see manager/parts.ts. Absent: it needs all. */

@@ -180,6 +180,8 @@ const node = row({
   joinedAt: z.string(),
   /** Starts of daemons that ran with a copy of its state directory. */
   copies: z.array(z.string()).exactOptional(),
+  /** When a clone last replaced it. Machines that were this host before then are refused. */
+  replacedAt: z.string().exactOptional(),
   /** Subnets that it is attached to, apart from the cluster's networks. Absent: it hasn't reported them yet. */
   attached: z.array(z.string()).exactOptional(),
   /** The largest IP packet that its link to other hosts carries. Absent: it hasn't reported that yet. */

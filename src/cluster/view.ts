@@ -17,6 +17,8 @@ import type { HostAnswers, UseLink } from "./wire.ts";
 export interface Self {
   readonly id: NodeId;
   readonly isManager: boolean;
+  /** Set while this machine may not act as the host (member/clone-check.ts). It then reaches no other host, and serves no data. */
+  readonly isClone?: true;
 }
 
 /** The controller's view of the cluster. */

@@ -84,8 +84,8 @@ export interface PeerAnswers extends HostAnswers {
   takeOver(fingerprint: string, last: LastRevision): Promise<void>;
   /** Stores the addresses of the caller, which is a manager. */
   announce(fingerprint: string, places: readonly string[]): void;
-  /** The caller, at this address, is a clone of the host that has this certificate. */
-  cloned?(fingerprint: string, address: string): void;
+  /** The caller, at this address, is a clone of the host that has this certificate. Returns whether that host follows this manager. */
+  cloned?(fingerprint: string, address: string): boolean;
   /** The caller has measured this MTU on its path to this host. */
   pathMtu?(fingerprint: string, bytes: number): void;
 }
@@ -131,9 +131,9 @@ export interface ProbeWire {
   open(addresses: readonly string[], port: number, receive: (datagram: Uint8Array, from: SocketAddress) => void): Promise<DatagramSocket>;
   /**
    * Over TCP, for hosts that don't answer over UDP. `place`: "192.0.2.1:7946". Rejects if a host other than `node` answers there.
-   * `asClone`: tells it that the caller is a clone.
+   * `asClone`: tells it that the caller is a clone. The result is then whether the original follows its manager.
    */
-  ping(place: string, identity: () => Identity, node: NodeId, asClone?: boolean): Promise<void>;
+  ping(place: string, identity: () => Identity, node: NodeId, asClone?: boolean): Promise<boolean>;
   sync(place: string, identity: () => Identity, node: NodeId, states: Uint8Array): Promise<Uint8Array>;
 }
 

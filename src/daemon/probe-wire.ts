@@ -50,7 +50,7 @@ export const probeWire: ProbeWire = {
   },
   async ping(place, identity, node, asClone) {
     using peer = (await client()).connectPeer(place, identity, { node });
-    await peer.ping(asClone);
+    return await peer.ping(asClone);
   },
   async sync(place, identity, node, states) {
     using peer = (await client()).connectPeer(place, identity, { node });

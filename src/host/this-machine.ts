@@ -1,7 +1,8 @@
 // Reads what distinguishes this machine from a clone of it.
 import { hash } from "node:crypto";
+import { existsSync } from "node:fs";
 import type { Machine } from "../base/machine.ts";
-import { hostPath } from "../base/platform.ts";
+import { hostPath, IN_IMAGE, SERVES_HOST } from "../base/platform.ts";
 import { readText } from "../base/read-text.ts";
 import { isVirtualInterface } from "../net/own-addresses.ts";
 import { type LinkInfo, native } from "../ports/native.ts";
@@ -31,4 +32,11 @@ export const machineWith = (links: Parameters<typeof macsOf>[0]): Machine => ({
   macs: macsOf(links),
 });
 
-export const thisMachine = async (): Promise<Machine> => machineWith(await native().links(null));
+export const thisMachine = async (): Promise<Machine> => ({
+  ...machineWith(await native().links(null)),
+  isContainer: IN_IMAGE && !SERVES_HOST,
+});
+
+/** Reports whether this process runs in a container of Docker, podman or Kubernetes, of any image. */
+export const isInContainer = (): boolean =>
+  process.env.KUBERNETES_SERVICE_HOST !== undefined || ["/.dockerenv", "/run/.containerenv"].some((marker) => existsSync(marker));

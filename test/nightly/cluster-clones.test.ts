@@ -7,7 +7,7 @@ import type { Code } from "../../src/diagnostics/diagnostic.ts";
 import { eventually } from "../support/daemon.ts";
 import { expectRemedy } from "../support/diagnostics.ts";
 import { Lab } from "../support/hosts.ts";
-import { apartFrom, copyState, countEsp, diagnosticsOf, warning } from "../support/topologies/clones.ts";
+import { apartFrom, copyState, countEsp, diagnosticsOf, warning, withMachineId } from "../support/topologies/clones.ts";
 import { answers, init, join, shop, whole } from "../support/topologies/cloud-steps.ts";
 import { Clouds, type Machine } from "../support/topologies/clouds.ts";
 import { fieldsOf } from "../support/traffic/link-capture.ts";
@@ -108,11 +108,11 @@ it("keeps a clone of the manager out, until an administrator lets it replace the
   await eventually("the worker reaches the clone", () => answers("shop", gcp, asHost(clone, aws)), 120_000);
 });
 
-it("lets a worker that was restored on another machine wait for the manager, and a restored manager continue", async () => {
+it("lets a worker that was restored on another machine wait for the manager, and a restored manager for a command", async () => {
   const [aws, gcp] = await pair();
   const [worker, manager] = [
-    await clouds.machine("gcp", "gcp2", 9, { public: "198.51.100.139" }),
-    await clouds.machine("aws", "aws2", 9, { public: "198.51.100.9" }),
+    await clouds.machine("gcp", "gcp2", 9, { public: "198.51.100.139", ...withMachineId(gcp.daemon.stateDir) }),
+    await clouds.machine("aws", "aws2", 9, { public: "198.51.100.9", ...withMachineId(aws.daemon.stateDir) }),
   ];
   await overwrite(worker, gcp);
   await aws.daemon.sigterm();
@@ -127,8 +127,22 @@ it("lets a worker that was restored on another machine wait for the manager, and
   expect(await sent()).toBeGreaterThan(0);
 
   await overwrite(manager, aws);
+  const sentByManager = await countEsp(manager.daemon);
   await manager.daemon.start();
-  await eventually("the worker reaches the manager", () => answers("shop", asHost(worker, gcp), asHost(manager, aws)), 120_000);
+  expect((await manager.daemon.cli(["cluster", "status"])).stdout).toContain("copy of the state directory of host aws");
+  await manager.daemon.sigterm();
+  await manager.daemon.start();
+  const replace = async (): Promise<void> => {
+    expect(await sentByManager()).toBe(0);
+    expect(await manager.daemon.must("cluster", "recover", "--force")).toContain("has replaced its original");
+  };
+  await expectRemedy("membership-invalid", () => diagnosticsOf(manager.daemon), replace, { timeoutMs: 90_000 });
+  const reaches = (): Promise<boolean> => answers("shop", asHost(worker, gcp), asHost(manager, aws));
+  await eventually("the worker reaches the manager", reaches, 120_000);
+
+  await aws.daemon.start();
+  expect(await warning(aws.daemon, "membership-invalid")).toContain("another machine has replaced this one");
+  await eventually("the worker still reaches the replacement", reaches, 120_000);
 });
 
 it("brings a host with a new NIC or a new address back while the manager is down", async () => {

@@ -217,8 +217,8 @@ export async function findShut(
 export interface PeerConnection extends UseLink, Disposable {
   /** What faults ask other hosts to do. */
   readonly faults: Omit<FaultLink, "close">;
-  /** Resolves if the host is up and TCP reaches it. */
-  ping(asClone?: boolean): Promise<void>;
+  /** Resolves if the host is up and TCP reaches it. True: the original of this clone follows its manager. */
+  ping(asClone?: boolean): Promise<boolean>;
   sync(states: Uint8Array): Promise<Uint8Array>;
   standing(): Promise<Standing>;
   locate(request: LocateRequest): Promise<LocateAnswer>;
@@ -235,7 +235,7 @@ export interface PeerConnection extends UseLink, Disposable {
 export function connectPeer(address: string, identity: () => Identity, peer: PeerRole | ExactPeer = "node"): PeerConnection {
   const caller = new Caller(address, identity, peer);
   return {
-    ping: async (clone = false) => void (await caller.call("peer", "Ping", { clone })),
+    ping: async (clone = false) => (await caller.call("peer", "Ping", { clone })).hasOriginal,
     sync: async (states) => (await caller.call("peer", "Sync", { states })).states,
     async standing() {
       const { store, revision, serves, managers } = await caller.call("peer", "Standing", {});

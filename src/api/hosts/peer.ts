@@ -44,8 +44,7 @@ export function peerHandlers(options: PeerOptions): Handlers<typeof BETWEEN.peer
   const { answers, addresses, probing, watch, diagnostics, faults, ...membership } = options;
   return {
     async Ping({ clone }, { connection }) {
-      if (clone) answers.cloned?.(callerOf(connection) ?? "", addressOfPeer(connection.getPeer()));
-      return {};
+      return { hasOriginal: clone && answers.cloned?.(callerOf(connection) ?? "", addressOfPeer(connection.getPeer())) === true };
     },
     async Locate({ reached, ...request }, { connection }) {
       if (answers.locating === undefined) throw unavailable("this host doesn't call others back");

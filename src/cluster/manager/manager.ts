@@ -10,6 +10,7 @@ import { command, remedy, say } from "../../diagnostics/diagnostic.ts";
 import type { Store } from "../../store/store.ts";
 import type { Successor } from "../../trust/authority.ts";
 import type { Holder } from "../../trust/credentials.ts";
+import { whyHeld } from "../held-clones.ts";
 import { managerAddresses, placesOf } from "../node-places.ts";
 import type {
   Admission,
@@ -319,8 +320,15 @@ export class Manager {
   }
 
   /** Throws if another host has the same identity. */
-  async #begin(id: NodeId, session: string, { starts, addresses, mayBeClone }: FollowRequest): Promise<AbortSignal> {
+  async #begin(id: NodeId, session: string, request: FollowRequest): Promise<AbortSignal> {
+    const { starts, addresses, mayBeClone } = request;
     const node = this.#nodes.member(id);
+    const address = ownAddresses(addresses)[0] ?? "an unknown address";
+    const held = whyHeld(this.replica, node, request);
+    if (held !== null) {
+      this.onClone(id, address);
+      throw held;
+    }
     const isKnownCopy = starts.some((start) => node.copies?.includes(start));
     try {
       if (isKnownCopy) throw copied(node.name);
@@ -329,7 +337,7 @@ export class Manager {
       return this.#sessions.begin(node, session, starts, nowMs);
     } catch (error) {
       if (!(error instanceof WeftError) || error.code !== "PERMISSION_DENIED") throw error;
-      this.onClone(id, ownAddresses(addresses)[0] ?? "an unknown address");
+      this.onClone(id, address);
       if (!isKnownCopy) await this.#nodes.addCopy(id, starts.at(-1)!);
       throw error;
     }

@@ -61,6 +61,8 @@ const COPIES_MAX = 1000;
 /** Only this many of a host's subnets count. A container server may have hundreds. */
 const ATTACHED_MAX = 64;
 
+const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]{8,12}Z$/;
+
 export class Nodes {
   readonly #ledger: Ledger;
 
@@ -292,7 +294,7 @@ const changed = (before: NodeRow, after: NodeRow): [string, NodeRow][] =>
 /** The host's row with its current version and abilities, and with its ports and its link. */
 function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
   const { authority, features, relays, caddy, lacksDisk, public: outside, site, isRemote, ...known } = before;
-  const { vxlanPort, clusterPort, version, attached = [], mtuBytes = 0 } = facts;
+  const { vxlanPort, clusterPort, version, attached = [], mtuBytes = 0, replacedAt = "" } = facts;
   const subnets = attached.flatMap((text) => tryParsePrefix(text) ?? []).slice(0, ATTACHED_MAX);
   return {
     ...{ ...known, vxlanPort, clusterPort, version },
@@ -304,6 +306,7 @@ function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
     ...(facts.doorReport && facts.doorReport.length <= DOOR_REPORT_MAX ? { doorReport: facts.doorReport } : {}),
     ...(facts.lacksDisk ? { lacksDisk: true } : {}),
     ...(facts.mayBeAbsent ? { mayBeAbsent: true } : {}),
+    ...(replacedAt > (before.replacedAt ?? "") && ISO_TIME.test(replacedAt) ? { replacedAt } : {}),
     ...(facts.caddy && isWord(facts.caddy) ? { caddy: facts.caddy } : {}),
   };
 }

@@ -53,6 +53,8 @@ export interface AgentEvents {
   readonly inherits: (store: string) => void;
   /** This host has turned out not to be a clone. */
   readonly cleared: () => void;
+  /** This host has turned out to be a clone. `takesPart`: in the cluster. */
+  readonly held: (takesPart: boolean) => void;
   /** A manager has said that this host is no longer a member. */
   readonly removed: () => void;
 }
@@ -136,7 +138,7 @@ export class Agent {
     this.#copy = copy;
     this.#adjustCopy();
     const servesItself = (): boolean => manager !== null || (this.isManager && replica.cluster?.store !== undefined);
-    this.cloneCheck = new CloneCheck({ ...options, keys, replica, servesItself, cleared: events.cleared });
+    this.cloneCheck = new CloneCheck({ ...options, keys, replica, servesItself, cleared: events.cleared, held: events.held });
     this.clones = new SeenClones(options.clock);
     const { standings } = options.wire;
     this.#search = new ManagerSearch({
@@ -286,7 +288,7 @@ export class Agent {
         if (!own) return await wire.connect(place, this.identity, session);
         return connectOwn({ link: own.linkFor(self.id, session), shown: fingerprint(this.membership.self.certificate), timers });
       },
-      describe: () => ({ life: self.life, starts: self.starts ?? [], mayBeClone: this.cloneCheck.givesWay, ...this.#description.take() }),
+      describe: () => ({ life: self.life, starts: self.starts ?? [], ...this.cloneCheck.doubts, ...this.#description.take() }),
       check: (place, batch) => {
         // This host's own row may still have its version from before an upgrade.
         if (this.#ownPlaces.includes(place)) return;
@@ -330,6 +332,7 @@ export class Agent {
         this.#events.removed();
         void this.#host?.follow();
       },
+      held: () => this.cloneCheck.hold(),
       isShortLived: this.isShortLived,
       ...{ nowIso: clock.nowIso, timers, random },
       log: (level, message, fields) => log[level](fields, message),
@@ -505,7 +508,7 @@ export class Agent {
 
   get #facts(): HostFacts {
     const { vxlanPort, clusterPort, version } = this.#options;
-    const { addresses, location } = this.membership.self;
+    const { addresses, location, replacedAt } = this.membership.self;
     const { signer } = this.#keys;
     const authority = signer === undefined ? "" : fingerprint(signer);
     return {
@@ -522,6 +525,7 @@ export class Agent {
       caddy: this.#options.caddy?.() ?? "",
       doorReport: this.#options.doorReport?.() ?? "",
       ...(location && { location }),
+      ...(replacedAt && { replacedAt }),
       ...this.#host?.link(),
     };
   }

@@ -3,43 +3,45 @@
 //
 //   looking   It doesn't take part in the cluster, and looks for the original at the addresses in its row. Its own port is closed, so
 //             whoever answers with its certificate is the original
-//   clone     The original has answered. That is stored, or the clone would take over whenever the original reboots
+//   clone     It waits for an administrator: the original has answered, or is a manager or owns data (../held-clones.ts). That is stored,
+//             or the clone would take over whenever the original reboots. An original that a clone has replaced waits here, too
 //   waiting   The original hasn't answered, but it may be behind a NAT. This host follows a manager, which refuses it while the original is
 //             connected (../manager/sessions.ts)
-//   sure      The machine is the same, or a manager has accepted it, or nobody could object
+//   sure      The machine is the same, or a manager or an administrator has accepted it, or nobody could object
 //
 // A host that has its old IDs and its old address has probably just got a new NIC, so it doesn't wait for a manager that is down.
 import { within } from "../../base/clock.ts";
-import { WeftError } from "../../base/errors.ts";
+import { forbidden } from "../../base/errors.ts";
 import { type Job, job } from "../../base/jobs.ts";
-import { changeOf, updated } from "../../base/machine.ts";
+import { changeOf, isOtherMachine, updated } from "../../base/machine.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
+import { hasState, waitingClone } from "../held-clones.ts";
 import { placesOf } from "../node-places.ts";
-import type { Replica } from "../replica.ts";
-import type { NodeId, NodeRow } from "../rows.ts";
+import { isPortable } from "../portable-hosts.ts";
+import type { StoredSelf } from "./identity.ts";
 import type { AgentOptions } from "./options.ts";
-import type { OwnKeys } from "./own-keys.ts";
+import { TwinSearch, type TwinSearchOptions } from "./twin-search.ts";
 
-export interface CloneCheckOptions extends Pick<AgentOptions, "machine" | "wire" | "clock" | "timers" | "log" | "isOwnAddress"> {
-  readonly keys: OwnKeys;
-  readonly replica: Replica;
+export interface CloneCheckOptions extends TwinSearchOptions, Pick<AgentOptions, "machine" | "traits" | "clock" | "log" | "isOwnAddress"> {
   /** Reports whether this host would serve the cluster itself, so that no manager could refuse it. */
   readonly servesItself: () => boolean;
   /** Called when the doubt has ended. */
   readonly cleared: () => void;
+  /** Called when this host has turned out to be a clone after its start. `takesPart`: in the cluster, which it must stop. */
+  readonly held: (takesPart: boolean) => void;
 }
 
-/** Long enough to retransmit lost packets, and for a busy host to answer. */
-const ANSWER_MS = 8000;
 /** How long the daemon's start waits for the first look. Containers that start next may need a manager. */
 const START_MS = 4000;
 const AGAIN_MS = 3000;
 /** How long a manager looks for the original while no other host answers either. At a boot, the network may not work yet. */
 const ALONE_MS = 20_000;
-const HOSTS_ASKED = 8;
 
 export class CloneCheck {
   readonly #options: CloneCheckOptions;
+  readonly #search: TwinSearch;
+  /** Decided once, because a manager's rows replace the host's old address. */
+  readonly #isOtherMachine: boolean;
   #state: "looking" | "clone" | "waiting" | "sure";
   #rounds: Job | null = null;
   #takePart = (): void => {};
@@ -47,8 +49,14 @@ export class CloneCheck {
   #isEnded = false;
 
   constructor(options: CloneCheckOptions) {
+    const { keys, machine, traits = [] } = options;
+    const { self } = keys.membership;
     this.#options = options;
-    this.#state = options.keys.membership.self.isClone ? "clone" : this.#change === null ? "sure" : "looking";
+    this.#search = new TwinSearch(options);
+    // Laptops change their docks along with their networks.
+    const mayHaveNewNic = this.#isNewNic || self.roams === true || isPortable({ features: traits });
+    this.#isOtherMachine = machine !== undefined && isOtherMachine(self.machine, machine, mayHaveNewNic);
+    this.#state = self.isClone || this.#mustWait ? "clone" : this.#change === null ? "sure" : "looking";
   }
 
   get #change(): ReturnType<typeof changeOf> {
@@ -56,9 +64,15 @@ export class CloneCheck {
     return machine === undefined ? null : changeOf(keys.membership.self.machine, machine);
   }
 
-  get #own(): NodeRow | undefined {
-    const { replica, keys } = this.#options;
-    return replica.nodes.get(keys.membership.self.id);
+  get #isNewNic(): boolean {
+    const { isOwnAddress } = this.#options;
+    return this.#change === "macs" && this.#search.own?.addresses.some((address) => isOwnAddress?.(address)) === true;
+  }
+
+  get #mustWait(): boolean {
+    const { replica, servesItself } = this.#options;
+    const { own } = this.#search;
+    return this.#isOtherMachine && (servesItself() || (own !== undefined && hasState(replica, own)));
   }
 
   get isSure(): boolean {
@@ -69,15 +83,20 @@ export class CloneCheck {
     return this.#state === "clone";
   }
 
+  /** Whether this host is a clone, or is certainly on another machine that nobody has accepted yet. */
+  get isUnaccepted(): boolean {
+    return this.isClone || (this.#isOtherMachine && !this.isSure);
+  }
+
   /** Whether this host doesn't take part in the cluster, because its identity may be another host's. */
   get isApart(): boolean {
     return this.#state === "looking" || this.#state === "clone";
   }
 
-  /** Whether managers should prefer another host with this identity. A new NIC leaves no doubt if the original could have answered. */
-  get givesWay(): boolean {
-    const own = this.#own;
-    return this.#state === "waiting" && !(this.#isNewNic && placesOf(own!).length > 0);
+  /** What this host tells a manager. A new NIC leaves no doubt if the original could have answered. */
+  get doubts(): { readonly mayBeClone: boolean; readonly onOtherMachine: boolean } {
+    const mayBeClone = this.#state === "waiting" && !(this.#isNewNic && placesOf(this.#search.own!).length > 0);
+    return { mayBeClone, onOtherMachine: this.isUnaccepted };
   }
 
   /** Calls `takePart` as soon as this host may, which is immediately if it isn't in doubt. Waits a moment for that. */
@@ -101,39 +120,57 @@ export class CloneCheck {
     void this.#rounds?.end();
   }
 
-  /** To be called when a manager has accepted this host. */
+  /** To be called when a manager has accepted this host, and has sent the current rows. */
   accepted(): void {
-    if (this.#state === "waiting") this.#clear();
+    if (this.#state !== "waiting") return;
+    if (this.#mustWait) this.hold();
+    else this.#clear();
   }
 
-  /** Lets a clone replace the original, because an administrator says so. Returns false if the original still answers. */
-  async replaceOriginal(): Promise<boolean> {
-    if (await this.#isOriginalUp()) return false;
-    const wasApart = this.isApart;
-    this.#clear();
-    if (wasApart) this.#takePart();
-    return true;
+  /** Makes this host wait for an administrator. */
+  hold(): void {
+    const { held, log } = this.#options;
+    const takesPart = this.#state !== "looking";
+    if (this.#isEnded) return;
+    this.#becomeClone().then(
+      () => held(takesPart),
+      (error: Error) => log.warn({ err: error }, "cannot store that this host is a clone"),
+    );
+  }
+
+  /** For the manager that serves from its file, which no other manager could tell that a clone has replaced it. */
+  async holdIfReplaced(): Promise<void> {
+    if (this.#options.machine !== undefined && (await this.#search.isReplaced())) this.hold();
+  }
+
+  /** Stores that this machine is the host from now on, which counts when the member restarts. Throws while the original answers. */
+  async replaceOriginal(): Promise<void> {
+    const { keys, clock } = this.#options;
+    if (await this.#search.isOriginalAnywhere()) {
+      throw forbidden(
+        `this host is a clone, and can't replace host ${this.#name} while that is running: shut the original down first. If it has just stopped, try again in half a minute`,
+      );
+    }
+    await keys.change(({ self, secrets }) => ({ self: { ...this.#onThisMachine(self), replacedAt: clock.nowIso() }, secrets }));
+    this.end();
   }
 
   async #round(): Promise<void> {
-    const { replica, keys, servesItself, clock, log } = this.#options;
-    const others = [...replica.nodes.values()].filter(({ id }) => id !== keys.membership.self.id);
-    const managers = others.filter(({ role }) => role === "manager");
+    const { servesItself, clock } = this.#options;
+    const search = this.#search;
+    const { others, managers } = search;
     if (this.#state === "clone") {
-      await Promise.all([this.#isOriginalUp(), this.#anyAnswers(managers, true)]);
+      await Promise.all([this.#becomeClone(), search.isOriginalUp(), search.anyAnswers(managers, true)]);
     } else if (this.#state === "waiting") {
-      if (this.#isNewNic && !(await this.#anyAnswers(managers, false)) && this.#state === "waiting") this.#clear();
+      if (this.#isNewNic && !(await search.anyAnswers(managers, false)) && this.#state === "waiting") this.#clear();
     } else if (this.#state === "looking") {
       const needsWitness = servesItself() && !this.#isNewNic && others.length > 0;
       // The original's silence only counts once the network is known to work.
-      const isOnline = !needsWitness || clock.monotonicMs() - this.#sinceMs >= ALONE_MS || (await this.#anyAnswers(others, false));
-      const isOriginalUp = await this.#isOriginalUp();
+      const isOnline = !needsWitness || clock.monotonicMs() - this.#sinceMs >= ALONE_MS || (await search.anyAnswers(others, false));
+      const isOriginalUp = await search.isOriginalUp();
       if (this.#isEnded || this.#state !== "looking") return;
-      if (isOriginalUp) {
-        this.#state = "clone";
-        log.error("this host is a clone of a running host, and stays out of the cluster");
-        await keys.change(({ self, secrets }) => ({ self: { ...self, isClone: true }, secrets }));
-      } else if (isOnline) {
+      if (isOriginalUp) this.hold();
+      else if (isOnline) {
         this.#state = "waiting";
         if (servesItself()) this.#clear();
         this.#takePart();
@@ -142,66 +179,40 @@ export class CloneCheck {
     }
   }
 
-  get #isNewNic(): boolean {
-    const { isOwnAddress } = this.#options;
-    return this.#change === "macs" && this.#own?.addresses.some((address) => isOwnAddress?.(address)) === true;
+  async #becomeClone(): Promise<void> {
+    const { keys, log } = this.#options;
+    this.#state = "clone";
+    if (keys.membership.self.isClone || this.#isEnded) return;
+    log.error("another machine is or was this host, so this one stays out of the cluster: see `weft cluster status`");
+    await keys.change(({ self, secrets }) => ({ self: { ...self, isClone: true }, secrets }));
   }
 
-  /** If it is, it has also learned of this clone. */
-  async #isOriginalUp(): Promise<boolean> {
-    const own = this.#own;
-    if (own === undefined) return false;
-    // A host that roams may still be reached from the network that it is in.
-    const places = new Set([...placesOf(own), ...placesOf({ addresses: own.addresses, clusterPort: own.clusterPort })]);
-    return await this.#answersAt(
-      Array.from(places, (place) => [place, own.id]),
-      true,
-    );
-  }
-
-  /** This host may be in another site than the original, so it tries all their addresses. */
-  #anyAnswers(hosts: readonly NodeRow[], asClone: boolean): Promise<boolean> {
-    const callable = hosts.filter((host) => placesOf(host, this.#own).length + placesOf(host).length > 0).slice(0, HOSTS_ASKED);
-    const places = callable.flatMap((host) =>
-      Array.from(new Set([...placesOf(host, this.#own), ...placesOf(host)]), (place) => [place, host.id] as const),
-    );
-    return this.#answersAt(places, asClone);
-  }
-
-  async #answersAt(places: readonly (readonly [place: string, node: NodeId])[], asClone: boolean): Promise<boolean> {
-    const { wire, keys, timers } = this.#options;
-    const pings = places.map(async ([place, node]) => {
-      await wire.probes!.ping(place, keys.identity, node, asClone).catch((error: unknown) => {
-        // It is the right host, which has got a new certificate since the copy was made.
-        if (!(error instanceof WeftError && error.code === "PERMISSION_DENIED")) throw error;
-      });
-      return true;
-    });
-    return (await within(timers, ANSWER_MS, Promise.any(pings)).catch(() => null)) === true;
+  #onThisMachine({ isClone: _, ...self }: StoredSelf): StoredSelf {
+    const { machine } = this.#options;
+    return machine === undefined ? self : { ...self, machine: updated(undefined, machine) };
   }
 
   #clear(): void {
-    const { keys, machine, cleared, log } = this.#options;
+    const { keys, cleared, log } = this.#options;
     if (this.#isEnded) return;
     this.#state = "sure";
     void this.#rounds?.end();
     log.info("this host continues on its new machine");
     keys
-      .change(({ self: { isClone: _, ...self }, secrets }) => ({ self: { ...self, machine: updated(undefined, machine!) }, secrets }))
+      .change(({ self, secrets }) => ({ self: this.#onThisMachine(self), secrets }))
       .catch((error: Error) => log.warn({ err: error }, "cannot store that this host is on another machine"));
     cleared();
   }
 
+  get #name(): string {
+    return this.#search.own?.name ?? this.#options.keys.membership.self.name;
+  }
+
   /** Why this host stays out of the cluster, with the remedy. */
   get refusal(): Phrase {
-    const name = this.#own?.name ?? this.#options.keys.membership.self.name;
+    if (this.isClone) return waitingClone(this.#name, this.#change === null);
     const leave = say`run ${command("weft cluster leave --force")} on it, and join with a new token`;
-    const replace = this.#options.servesItself()
-      ? say`. To replace ${name} with this host instead, shut ${name} down, and run ${command("weft cluster recover --force")} here`
-      : "";
-    return this.isClone
-      ? say`this host has a copy of the state directory of host ${name}, so it stays out of the cluster: ${remedy`${leave}${replace}`}`
-      : say`this host has the state directory of host ${name}, but another machine ID or MAC address, so encrypted networks wait until it is certain that this isn't a clone: ${remedy`check that this host reaches the cluster, and that a manager is running. If it is a clone, ${leave}`}`;
+    return say`this host has the state directory of host ${this.#name}, but another machine ID or MAC address, so the cluster's networks wait until it is certain that this isn't a clone: ${remedy`check that this host reaches the cluster, and that a manager is running. If it is a clone, ${leave}`}`;
   }
 
   get warning(): Diagnostic | null {

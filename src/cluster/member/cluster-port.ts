@@ -113,7 +113,11 @@ export class ClusterPort {
           const caller = this.#holderOf(print);
           if (caller !== undefined) this.pathMtus?.tell(caller.id, bytes);
         },
-        cloned: (print, address) => this.#options.clones.note(this.#holderOf(print)?.id ?? "", address),
+        cloned: (print, address) => {
+          const original = this.#holderOf(print)?.id ?? "";
+          this.#options.clones.note(original, address);
+          return manager()?.isFollowedBy(original) === true;
+        },
       },
     });
     try {

@@ -40,6 +40,8 @@ const self = z.object({
   /** The machine that this host is known to be, and whether it has found that it is a clone instead: see clone-check.ts. */
   machine: storedMachine.optional(),
   isClone: z.literal(true).optional(),
+  /** When an administrator last let a clone replace the machine that was this host. */
+  replacedAt: z.string().optional(),
   joinedAt: z.string(),
 });
 export type StoredSelf = Readonly<z.infer<typeof self>>;

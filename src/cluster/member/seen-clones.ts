@@ -38,7 +38,7 @@ export class SeenClones {
             diagnostic(
               "host-cloned",
               name,
-            )`a clone of host ${name} is running at ${address}, with a copy of its keys: ${remedy`run ${command("weft cluster leave --force")} on the clone, and join it with a new token`}`,
+            )`a clone of host ${name} is running at ${address}, with a copy of its keys: ${remedy`run ${command("weft cluster leave --force")} on the clone, and join it with a new token. To let it replace ${name} instead, shut the original down, and run ${command("weft cluster recover --force")} on the clone`}`,
         );
     });
   }

@@ -38,6 +38,8 @@ export interface SessionOptions {
   readonly isOutdated: (manager: string) => Promise<boolean>;
   /** Called when a manager reports that this host was removed from the cluster. */
   readonly removed: () => void;
+  /** Called whenever a manager reports that this machine needs an administrator's command to be this host. */
+  readonly held?: () => void;
   /** Managers keep no record of removed short-lived hosts. So such a host is removed as soon as they don't know it. */
   readonly isShortLived?: boolean;
   readonly nowIso: () => string;
@@ -230,7 +232,8 @@ export class Session {
 
   /** A host that was removed stays so until a manager accepts it again, as a manager whose rows were restored may do. */
   #explain(error: Error, manager: string, wasFollowing: boolean): void {
-    const { log, removed } = this.#options;
+    const { log, removed, held } = this.#options;
+    if (error instanceof WeftError && error.code === "ALREADY_EXISTS") held?.();
     const isRemoved = isRemoval(error);
     if (this.state === "removed" && !isRemoved) return;
     const isNew = this.#reasons.get(manager) !== error.message;

@@ -177,6 +177,8 @@ type PlaceContext = Pick<PlanContext, "cluster" | "drivers" | "keys" | "underlay
 
 /** The address of the host's VTEP. Null: this host doesn't reach it on the network. */
 export function reachedAt(context: PlaceContext, network: NetworkRecord, node: ReachedHost): string | null {
+  // A clone may have its original's address, where other hosts send their packets.
+  if (context.cluster?.self?.isClone) return null;
   const encrypted = isEncrypted(context, network);
   const address = vtepAddress(context, node, encrypted);
   return address === null || (encrypted && !context.keys?.hasPeer(address)) ? null : address;

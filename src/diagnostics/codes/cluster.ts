@@ -2,7 +2,7 @@
 export const CLUSTER = {
   "manager-unreachable": ["error", "host", "This host reaches no manager, so sandboxes can't join the cluster's networks."],
   "manager-not-serving": ["error", "host", "This manager can't use the cluster state, or other hosts have a newer one."],
-  "membership-invalid": ["error", "host", "This host was removed from the cluster, or can't use its stored membership."],
+  "membership-invalid": ["error", "host", "This host was removed from the cluster, is a clone, or can't use its stored membership."],
   "etcd-degraded": ["error", "host", "The managers' etcd doesn't answer, or a manager that should vote in it doesn't."],
   "ca-rotation-waiting": ["error", "host", "The cluster's authority is being replaced, and some hosts have no new certificate yet."],
   "cluster-port-closed": ["error", "host", "A firewall or another program blocks a port that the cluster needs."],

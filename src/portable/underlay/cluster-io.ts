@@ -6,7 +6,7 @@ import { managerAt, textOf } from "../../cluster/manager-place.ts";
 import type { ClusterWire, ProbeWire } from "../../cluster/wire.ts";
 import type { ClusterIo } from "../../daemon/cluster.ts";
 import { whereIs } from "../../host/addresses.ts";
-import { machineWith } from "../../host/this-machine.ts";
+import { isInContainer, machineWith } from "../../host/this-machine.ts";
 import { addressesBeside, isOwnAddress } from "../../net/own-addresses.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { HAS_LASTING_MACS } from "../../system/network.ts";
@@ -25,9 +25,10 @@ export interface HostKind {
 /** `addresses` returns this host's current ones in the cluster. */
 export function portableClusterIo(link: LoopbackLink, udp: UdpPorts, addresses: () => readonly string[], kind: HostKind): ClusterIo {
   const { hasFreePorts, isShortLived } = kind;
+  const links = HAS_LASTING_MACS ? nics().map(({ name, mac }) => ({ name, mac, kind: "" })) : [];
   const isLocal = (): boolean => addresses().some(isOnLoopback);
   return {
-    machine: machineWith(HAS_LASTING_MACS ? nics().map(({ name, mac }) => ({ name, mac, kind: "" })) : []),
+    machine: { ...machineWith(links), isContainer: isInContainer() },
     traits: isShortLived ? [...PORTABLE_TRAITS, SHORT_LIVED] : PORTABLE_TRAITS,
     probeUdpPorts: (options) => testUdpPorts(udp, options),
     isOwnAddress: (address) => (isOnLoopback(address) ? address === link.address : isOwnAddress(address)),

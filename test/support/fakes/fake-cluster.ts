@@ -76,6 +76,8 @@ export class FakeCluster implements ClusterAdmin {
     return this.warned;
   }
 
+  hasOriginal = false;
+
   async recover(force: boolean): Promise<readonly string[]> {
     this.#arrive({ recover: force });
     this.#member();

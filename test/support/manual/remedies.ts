@@ -105,7 +105,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "gwbridge-subnet": "Recreate docker_gwbridge with a free subnet.",
   "host-address-lost": "Restore it, or [set the new one](clusters.md#host-names-and-addresses).",
   "host-behind-nat": "Run `weft status` there.",
-  "host-cloned": "Make [the clone](clusters.md#clones) leave, and join again.",
+  "host-cloned": "Make [the clone](clusters.md#clones) leave, or replace its original.",
   "host-duplicate": "Choose another [name or address](clusters.md#host-names-and-addresses).",
   "host-too-old": "[Upgrade](upgrade.md#several-hosts) that host, or remove it if it is gone.",
   "host-unasked": "Run `weft status` there.",
@@ -143,7 +143,8 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "member-unchecked": "Add a [health check](services.md#health-checks).",
   "member-unhealthy": "Repair it, or correct the [health check](services.md#health-checks).",
   "member-unreachable": "Put it on a network that the ports lead to, with the same IP versions.",
-  "membership-invalid": "Leave the cluster, and [join again](clusters.md#tokens).",
+  "membership-invalid":
+    "Leave the cluster, and [join again](clusters.md#tokens). A [clone](clusters.md#clones) may replace its original instead.",
   "memory-limit-low": "Raise MemoryMax= of its service, or its container's limit.",
   "name-shared": "Rename one of them, if you don't want that.",
   "net-admin-unconfined": "See [containers with NET_ADMIN](fast-path.md#containers-with-net_admin).",

@@ -5,6 +5,7 @@
 import { type Logger, pino } from "pino";
 import { forbidden, notFound, unavailable } from "../../../src/base/errors.ts";
 import { job } from "../../../src/base/jobs.ts";
+import type { Machine } from "../../../src/base/machine.ts";
 import { SerialQueue } from "../../../src/base/serial-queue.ts";
 import { Cluster } from "../../../src/cluster/cluster.ts";
 import type { HostPath } from "../../../src/cluster/host-path.ts";
@@ -87,6 +88,8 @@ export class SimHost {
   isFull: () => boolean = () => false;
   /** Of the next process. */
   traits: readonly string[] = LINUX_TRAITS;
+  /** Of the next process. Undefined: clones aren't detected. */
+  machine: Machine | undefined;
   /** What it tells the front doors of other hosts. */
   doorReport = "";
   relayMbit: number | null = null;
@@ -234,6 +237,7 @@ export class SimHost {
       wire: network.wireOf(this.address, process, () => this.addresses),
       chooseUnderlay: (advertised, towards) => underlay.choose(NO_DATAPATH, advertised, towards),
       ...{ traits: this.traits, relayMbit: this.relayMbit },
+      ...(this.machine && { machine: this.machine, isOwnAddress: (address: string) => this.addresses.includes(address) }),
       doorReport: () => this.doorReport,
       openSharedStore: async ({ prefix }) => this.world.etcd.open(prefix, process),
       ...{ vxlanPort: 4789, clusterPort: 7946, version: "0.1.0", underlayAddresses: underlay.addresses },

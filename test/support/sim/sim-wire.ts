@@ -168,7 +168,12 @@ export class SimNetwork {
         const outside = vm.isOpen ? { public: { address: seen, clusterPort, espPort: 4500 } } : {};
         return { shut: [], isRoaming: true, location: { ...outside, isRemote: true }, place: `${reached}:${clusterPort}` };
       });
-    return { locating, findReach, ping: (place, identity, node) => once(place, identity, async (server) => expect(server, node)) };
+    const ping: ProbeWire["ping"] = (place, identity, node, asClone = false) =>
+      once(place, identity, async (server, seen) => {
+        expect(server, node);
+        return asClone && server.answers.cloned?.(this.fingerprint(identity().certificate), seen) === true;
+      });
+    return { locating, findReach, ping };
   }
 
   /** Datagrams that can't pass are lost. */

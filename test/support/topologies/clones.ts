@@ -1,4 +1,7 @@
 // Clones of hosts: another network namespace, which has other MAC addresses, with a copy of a daemon's state directory.
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { type Daemon, type DaemonOptions, eventually } from "../daemon.ts";
 import { must } from "../hosts.ts";
 
@@ -16,6 +19,13 @@ export async function copyState(from: Daemon, to: Daemon): Promise<void> {
 export const apartFrom = ({ stateDir }: Daemon): DaemonOptions => ({
   by: ["unshare", "--mount", "--propagation", "slave", "sh", "-ec", 'mount -t tmpfs tmpfs "$0"; exec "$@"', stateDir],
 });
+
+/** Starts a daemon with a machine ID of its own. With its other MAC addresses, it is then certainly on another machine. */
+export const withMachineId = (folder: string): DaemonOptions => {
+  const file = join(folder, "machine-id");
+  writeFileSync(file, randomBytes(16).toString("hex"));
+  return { by: ["unshare", "--mount", "--propagation", "slave", "sh", "-ec", 'mount --bind "$0" /etc/machine-id; exec "$@"', file] };
+};
 
 /** What `weft status` shows. */
 export const diagnosticsOf = async (daemon: Daemon) => (await daemon.api.call("node", "Status", {})).diagnostics;

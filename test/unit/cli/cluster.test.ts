@@ -109,6 +109,12 @@ describe("weft cluster", () => {
     expect(api.cluster.requests.at(-1)).toEqual({ recover: false });
   });
 
+  it("recover says that a clone has replaced its original", async () => {
+    await weft("cluster init");
+    api.cluster.hasOriginal = true;
+    expect((await weft("cluster recover --force")).stdout).toMatch(/^This host has replaced its original/);
+  });
+
   it("ca shows the authority, and replaces it by --rotate", async () => {
     await weft("cluster init");
     expect((await weft("cluster ca")).stdout).toMatch(/^fingerprint +7f0c\nstate +all hosts have certificates from this CA\n$/);

@@ -18,7 +18,7 @@ import { settle, settleRest } from "../../apply/settle.ts";
 import { otherHostsOf } from "../../changes/endpoints/meeting.ts";
 import { encryptNetwork } from "../../changes/networks/encrypt.ts";
 import { encryptedNetworks } from "../../plan/key-pairs.ts";
-import { remoteOwner, vtepAddress } from "../../plan/other-hosts.ts";
+import { allRemoteEndpoints, remoteOwner, vtepAddress } from "../../plan/other-hosts.ts";
 import { becomesEncrypted, lacksEncryption } from "../../plan/own-overlays.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import { attempt } from "../../state/commit.ts";
@@ -51,11 +51,13 @@ export class ClusterFollower {
   readonly #encrypting = new Set<Id>();
   /** Whether a manager answered during the last step. What the key service knows about other hosts depends on that. */
   #wasConnected = false;
+  #wasClone: boolean;
   #isWaiting = false;
   #isOver = false;
 
   constructor(context: Context) {
     this.#context = context;
+    this.#wasClone = context.cluster?.self?.isClone === true;
     this.#drain = new HostDrain(context);
     this.#paths = new HostPaths(context);
     this.#keys = new PairKeys(context);
@@ -197,6 +199,7 @@ export class ClusterFollower {
     const hasConnectionChanged = cluster.isConnected !== this.#wasConnected;
     this.#wasConnected = cluster.isConnected;
     try {
+      if (this.#wasClone !== (cluster.self?.isClone === true)) await this.#followCloning(!this.#wasClone);
       if (due.all || due.hosts) await this.#followHosts(cluster);
       else if (hasConnectionChanged) await followAbilities(this.#context, cluster);
       if (due.all || due.networks.size > 0) await this.#prepareEncryption(cluster, due);
@@ -218,6 +221,16 @@ export class ClusterFollower {
       this.#due.all = true;
       log("error", "cannot apply the state of the cluster on this host", { error: (error as Error).message });
     }
+  }
+
+  /** A clone reaches no other host, and serves no data. Keys that are in use would draw its twin's traffic here. */
+  async #followCloning(isClone: boolean): Promise<void> {
+    const context = this.#context;
+    for (const row of allRemoteEndpoints(context)) this.#endpoints.set(row.id, row);
+    projectsOf(context).touch();
+    projectsOf(context).changed();
+    if (isClone && context.state.clusterPeers.size > 0) await this.#keys.remove([...context.state.clusterPeers.keys()]);
+    this.#wasClone = isClone;
   }
 
   /** Steps don't wait for this, because the serving manager may not answer. The next comparison repeats what fails. */

@@ -84,17 +84,21 @@ export class PairKeys {
     if (needed.size + state.clusterPeers.size === 0) return [];
     const hosts = encryptedNetworks(context).length === 0 ? new Map<string, NodeRow>() : hostsByAddress(context, cluster);
     const gone = [...state.clusterPeers].flatMap(([address, key]) => (this.#isKept(address, key, hosts.get(address)) ? [] : address));
-    if (gone.length > 0) {
-      for (const address of gone) this.#unneededMs.delete(address);
-      await commit(context, [], gone.map(clusterPeerKey));
-      await attempt(context, "removing the keys of other hosts", () => forgetKeys(context, gone));
-    }
+    if (gone.length > 0) await this.remove(gone);
     const added = await this.#add(
       cluster,
       [...hosts].filter(([address, { id }]) => needed.has(id) && !keys.hasPeer(address)),
     );
     if (hasChanged) cluster.pathsChanged();
     return [...gone, ...added];
+  }
+
+  /** Removes the keys of the hosts at these addresses. `follow` derives them again if they are needed. */
+  async remove(addresses: readonly string[]): Promise<void> {
+    const context = this.#context;
+    for (const address of addresses) this.#unneededMs.delete(address);
+    await commit(context, [], addresses.map(clusterPeerKey));
+    await attempt(context, "removing the keys of other hosts", () => forgetKeys(context, addresses));
   }
 
   /** Notes that a host was removed from the cluster. */
