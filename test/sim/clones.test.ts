@@ -2,9 +2,11 @@
 import { expect, it } from "vitest";
 import type { Machine } from "../../src/base/machine.ts";
 import { sentences } from "../support/diagnostics.ts";
+import type { MemoryDatapath } from "../support/fakes/memory-datapath.ts";
 import { MemoryStore } from "../support/fakes/memory-store.ts";
 import { Story } from "../support/sim/cluster-steps.ts";
 import { SimHost } from "../support/sim/cluster-world.ts";
+import { DataStory } from "../support/sim/data-stories.ts";
 import { SimClouds } from "../support/sim/sim-clouds.ts";
 
 const REPLACE = "`weft cluster recover --force`";
@@ -31,7 +33,7 @@ async function begin(managers = 1): Promise<Story> {
 }
 
 async function giveData({ world, manager }: Story, { nodeId }: SimHost): Promise<void> {
-  const owners = { services: [{ name: "db", owner: nodeId, domains: [], had: [] }] };
+  const owners = { services: [{ name: "db", owner: nodeId }] };
   await world.finish("the owner", manager.cluster!.projectRows.setOwners("shop", owners));
   await world.time.pass(5000);
 }
@@ -188,4 +190,33 @@ it("holds neither a manager nor an owner with a new NIC", async () => {
     await start(host);
     expectMember(host);
   }
+});
+
+it.each([
+  ["owns the data", "b up db app:site, a share, a up app:site, a waits, b snapshot"],
+  ["got the data later", "a up db app:site, b share, b up db app:site, b snapshot, a stop db, a move shop/db b"],
+])("serves nothing from a clone at its original's address, if that %s", async (_, steps) => {
+  const story = new DataStory();
+  story.cluster.world.network.hasProbes = true;
+  await story.tell("a join, b join");
+  const { host } = story.at("b").on;
+  host.machine = machineOf("original");
+  await story.tell(`b reboot, ${steps}, a waits`);
+  const tunnels = (): number => {
+    const declared = [...(story.at("b").on.datapath as MemoryDatapath).declared.values()];
+    return declared.flatMap(({ vteps = [] }) => vteps).length;
+  };
+  expect(tunnels()).toBeGreaterThan(0);
+
+  host.machine = machineOf("clone");
+  await story.tell("b rollback, a waits");
+  expectHeld(host);
+  expect([story.finds("b", "db"), tunnels()]).toEqual([expect.not.stringContaining("b"), 0]);
+  expect(story.codes().filter((code) => code.startsWith("b "))).toEqual([]);
+
+  await replace(host);
+  await story.tell("a waits");
+  expectMember(host);
+  expect(story.databases()).toBe("a>b b>b");
+  expect(tunnels()).toBeGreaterThan(0);
 });

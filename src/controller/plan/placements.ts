@@ -146,8 +146,11 @@ function ownContainers(context: PlacementContext, project: string, shared: reado
 }
 
 /** Undefined: the service has no container on this host, or that answers like any without data. */
-export const roleHere = (context: PlacementContext, { project, composeName }: ComposeNames): Role | undefined =>
-  placementOf(context, project).here?.copies.get(composeName)?.role;
+export function roleHere(context: PlacementContext, { project, composeName }: ComposeNames): Role | undefined {
+  const role = placementOf(context, project).here?.copies.get(composeName)?.role;
+  // A clone's data is old, and its rows may still name it as the owner.
+  return context.cluster?.self?.isClone && (role === "owner" || role === "copy") ? "spare" : role;
+}
 
 /** Reports whether the service's name only leads to this host's containers here, because this host's copy isn't a member. */
 export function isKeptHere(context: PlacementContext, { project, composeName }: ComposeNames): boolean {

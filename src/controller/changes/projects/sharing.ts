@@ -6,7 +6,7 @@ import { idOrMistake } from "../../../projects/data/ids.ts";
 import { asMember, isHome, withOwnId } from "../../../projects/data/membership.ts";
 import type { Sharing } from "../../../projects/data-records.ts";
 import { CLAIM_LIMITS } from "../../../projects/records.ts";
-import { placedProjects, placementOf, roleHere } from "../../plan/placements.ts";
+import { placedProjects, placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { changeSharing, listedOf, projectRows, projectsOf, sharingOf } from "../../state/projects.ts";
@@ -57,7 +57,7 @@ function withoutFormerReplicas(context: Context, project: string, { replicas = [
   const staying = replicas.filter(({ name }) => {
     const containers = listedOf(context, project).filter(({ composeName }) => composeName === name);
     const hasNoData = containers.length > 0 && containers.every(({ dataPath }) => dataPath === undefined);
-    return !hasNoData && roleHere(context, { project, composeName: name }) !== "spare";
+    return !hasNoData && placementOf(context, project).here?.copies.get(name)?.role !== "spare";
   });
   return staying.length === 0 ? rest : { ...rest, replicas: staying };
 }

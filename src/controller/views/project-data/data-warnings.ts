@@ -43,7 +43,8 @@ export function dataWarnings(context: PlacementContext): Diagnostic[] {
 
 function ofSpares(context: PlacementContext): Diagnostic[] {
   return sharedContainers(context).flatMap(({ sandbox, project, composeName: name }) => {
-    if (roleHere(context, { project, composeName: name }) !== "spare") return [];
+    // A clone has its own warning, with the only remedies that work there.
+    if (roleHere(context, { project, composeName: name }) !== "spare" || context.cluster?.self?.isClone) return [];
     const { owners, others, here } = placementOf(context, project);
     const listed = containerOf(context, project, name);
     const entry = owners.find((one) => one.name === name)!;
