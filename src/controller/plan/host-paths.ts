@@ -6,17 +6,18 @@ import type { NodeId, NodeRow } from "../../cluster/rows.ts";
 import type { PeerPath } from "../../keys/key-service.ts";
 import type { Id } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
+import { keyPartnersOf } from "../state/key-partners.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { vtepAddress } from "./other-hosts.ts";
 import { isEncrypted } from "./peers.ts";
 
-type PathContext = Pick<ViewContext, "cluster" | "keyPartners" | "keys" | "state" | "underlay">;
+type PathContext = Pick<ViewContext, "cluster" | "features" | "keys" | "state" | "underlay">;
 
 /** The paths to the hosts with which this one needs keys. Others may have dropped theirs already. */
 export function hostPaths(context: PathContext): ReadonlyMap<NodeId, HostPath> {
-  const { cluster, keyPartners, keys, state } = context;
+  const { cluster, keys, state } = context;
   const paths = new Map((keys?.peers() ?? []).map(({ address, path }) => [address, path]));
-  const hosts = [...keyPartners].flatMap((id) => {
+  const hosts = [...keyPartnersOf(context)].flatMap((id) => {
     const node = cluster?.node(id);
     if (node === undefined) return [];
     const address = vtepAddress(context, node, true);

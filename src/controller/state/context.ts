@@ -209,8 +209,6 @@ export interface ViewContext extends PlanContext, HasFeatures {
   readonly ranges: Omit<RangeRouter, "apply" | "end">;
   /** Warnings for the administrator, by subject. Each is deleted as soon as its cause is gone. */
   readonly warnings: ReadonlyMap<string, Diagnostic>;
-  /** The ids of the cluster's hosts with which this one needs keys. */
-  readonly keyPartners: ReadonlySet<string>;
   /** By the kind of members: "program", or a container engine. */
   readonly sleepers: ReadonlyMap<
     string,
@@ -236,7 +234,6 @@ export interface ApplyContext extends ViewContext {
   readonly ranges: RangeRouter;
   readonly attached: TrackedAttached;
   readonly warnings: HeldWarnings;
-  readonly keyPartners: Set<string>;
   readonly inputs: Inputs;
   readonly records: TrackedRecords;
   /** Absent: the host can't be in a cluster. */
@@ -313,7 +310,6 @@ export function createContext(
     sleepers: new Map(),
     door: { host: null, listed: options.door?.listed ?? [], closed: new TrackedMap() },
     warnings: new HeldWarnings(),
-    keyPartners: new Set(),
     host: {
       get networks() {
         return [...state.networks.values()];

@@ -23,6 +23,7 @@ import { becomesEncrypted, lacksEncryption } from "../../plan/own-overlays.ts";
 import { isEncrypted } from "../../plan/peers.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
+import { keyPartnersOf } from "../../state/key-partners.ts";
 import { projectsOf } from "../../state/projects.ts";
 import { hasMoved, isReachedAnew } from "../../state/tracked-rows.ts";
 import { Due, isArrival } from "./due.ts";
@@ -92,7 +93,8 @@ export class ClusterFollower {
 
   changed(changes: ReplicaChanges): void {
     const { nodes, networks, policies, services, endpoints } = changes;
-    const { cluster, keyPartners, rows } = this.#context;
+    const { cluster, rows } = this.#context;
+    const keyPartners = keyPartnersOf(this.#context);
     rows?.rowsChanged(changes);
     const remembered = rememberListedNames(this.#context, endpoints);
     if (remembered !== null) void this.#queue.run(() => remembered);

@@ -24,6 +24,7 @@ import { memberPart } from "../../plan/member-states.ts";
 import { unpublishedContainers } from "../../plan/placements.ts";
 import { hasEnded } from "../../plan/programs.ts";
 import type { Context } from "../../state/context.ts";
+import { keyPartnersOf } from "../../state/key-partners.ts";
 import { changeReservations, isClaimed, reservationOf, reservationsOn } from "../../state/reservations.ts";
 import type { EventAction, WakeCall } from "../../types.ts";
 import { usesOfOthers } from "../../views/traffic.ts";
@@ -96,7 +97,7 @@ export class ControllerHost implements ClusterHost {
   }
 
   isUntried(node: NodeId): boolean {
-    return !this.#context.keyPartners.has(node) && encryptedNetworks(this.#context).length > 0;
+    return !keyPartnersOf(this.#context).has(node) && encryptedNetworks(this.#context).length > 0;
   }
 
   link(): Pick<NodeRow, "attached" | "mtuBytes"> {

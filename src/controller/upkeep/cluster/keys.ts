@@ -18,6 +18,7 @@ import { encryptedNetworks, keyPartners } from "../../plan/key-pairs.ts";
 import { vtepAddress } from "../../plan/other-hosts.ts";
 import { attempt, commit } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
+import { keyPartnersOf } from "../../state/key-partners.ts";
 
 /** The other hosts, by the addresses that identify them in the key service. */
 function hostsByAddress(context: Context, cluster: ClusterView): Map<string, NodeRow> {
@@ -75,7 +76,8 @@ export class PairKeys {
   /** Gives each pair that needs keys its keys, and removes those of other pairs. Returns the addresses whose keys are new or gone. */
   async follow(cluster: ClusterView): Promise<string[]> {
     const context = this.#context;
-    const { keys, keyPartners: partners, state } = context;
+    const { keys, state } = context;
+    const partners = keyPartnersOf(context);
     if (keys === undefined) return [];
     const needed = new Set(keyPartners(context, cluster).map(({ id }) => id));
     const hasChanged = needed.size !== partners.size || !needed.isSubsetOf(partners);
@@ -120,12 +122,14 @@ export class PairKeys {
 
   /** Keeps the stored keys. Until a manager has answered since the start, the copy of the rows may be older than they are. */
   keep(cluster: ClusterView): void {
-    const { keyPartners: partners, state } = this.#context;
+    const { state } = this.#context;
+    const partners = keyPartnersOf(this.#context);
     if (state.clusterPeers.size > 0) for (const { id } of keyPartners(this.#context, cluster)) partners.add(id);
   }
 
   #isKept(address: string, exchangeKey: string, host: NodeRow | undefined): boolean {
-    const { clock, keyPartners: partners } = this.#context;
+    const { clock } = this.#context;
+    const partners = keyPartnersOf(this.#context);
     if (host?.exchangeKey !== exchangeKey) return false;
     const nowMs = Date.parse(clock.nowIso());
     const sinceMs = this.#unneededMs.get(address) ?? nowMs;

@@ -6,7 +6,7 @@ import { featureState } from "../../../../src/controller/state/features.ts";
 const FIELDS = {
   ...{ absent: 0, attached: 0, clock: 0, cluster: 0, datapath: 0, declared: 0, defaultBridge: 0 },
   ...{ dhcp: 0, door: 0, drivers: 0, egress: 0, faults: 0, features: 0, forPlan: 0, grandfathering: 0 },
-  ...{ further: 0, host: 0, inputs: 0, ipam: 0, keyPartners: 0, keys: 0, leases: 0 },
+  ...{ further: 0, host: 0, inputs: 0, ipam: 0, keys: 0, leases: 0 },
   ...{ leavingElsewhere: 0, locks: 0, log: 0, machines: 0, memberEvents: 0, members: 0, nameServers: 0 },
   ...{ names: 0, namespaces: 0, nat: 0, openNames: 0, openPorts: 0, overShare: 0, pending: 0 },
   ...{ programs: 0, randomBytes: 0, ranges: 0, records: 0, remoteEndpoints: 0, rights: 0, rows: 0 },
