@@ -1,4 +1,4 @@
-// Published ports that only some clients may use, because a restricted domain leads to the same program.
+// Published ports that only some clients may use, because a restricted domain leads to the same program, or because that is a spare.
 //
 //   gates   prerouting, before any translation: resets the connections of other clients
 //
@@ -11,7 +11,7 @@
 // Gates are rules, because the elements of a set can't overlap, and a client has to pass all gates of its port.
 
 import { parseAddress } from "../net/address.ts";
-import { formatRange, type PortRange } from "../net/port-spec.ts";
+import { formatRange, type PortRange, PROTOCOL_NUMBERS } from "../net/port-spec.ts";
 import { containsAddress, parsePrefix } from "../net/prefix.ts";
 import { ANYWHERE, isIpv6 } from "../net/text.ts";
 import { refusalRules } from "./docker-proxy.ts";
@@ -30,11 +30,11 @@ function spansOf(gates: readonly Gate[]): string[] {
   return spans.map(formatRange);
 }
 
-function ruleOf({ address, port, count, admitted, isPending }: Gate): string {
+function ruleOf({ protocol, address, port, count, admitted, isPending }: Gate): string {
   const [ip, family] = isIpv6(address) ? ["ip6", "ipv6"] : ["ip", "ipv4"];
   const subnets = outermost(admitted.filter((one) => isIpv6(one) === isIpv6(address)));
   return [
-    `meta nfproto ${family} tcp dport ${formatRange({ first: port, last: port + count - 1 })}`,
+    `meta nfproto ${family} ${protocol} dport ${formatRange({ first: port, last: port + count - 1 })}`,
     ...(subnets.length === 0 ? [] : [`${ip} saddr != { ${subnets.join(", ")} }`]),
     ANYWHERE.includes(address) ? "fib daddr type local" : `${ip} daddr ${address}`,
     isPending ? "ct state new drop" : "goto gated",
@@ -43,9 +43,10 @@ function ruleOf({ address, port, count, admitted, isPending }: Gate): string {
 
 export function gateChains({ gates = [] }: Pick<NatPlan, "gates">, linux: number): string[] {
   if (gates.length === 0) return [];
+  const byProtocol = Map.groupBy(gates, ({ protocol }) => protocol);
   const others = [
-    "meta l4proto != 6 accept",
-    `tcp dport != { ${spansOf(gates).join(", ")} } accept`,
+    `meta l4proto != { ${Array.from(byProtocol.keys(), (protocol) => PROTOCOL_NUMBERS[protocol]).join(", ")} } accept`,
+    ...Array.from(byProtocol, ([protocol, own]) => `${protocol} dport != { ${spansOf(own).join(", ")} } accept`),
     'iifname "lo" accept',
     // A masqueraded connection may have the same port as its source.
     "ct direction reply accept",
@@ -58,7 +59,9 @@ export function gateChains({ gates = [] }: Pick<NatPlan, "gates">, linux: number
 
 /** The gates in front of one port of the host. */
 export const gatesAt = (gates: readonly Gate[], { protocol, hostAddress, hostPort }: HostPort): Gate[] =>
-  gates.filter(({ address, port, count }) => protocol === "tcp" && address === hostAddress && port <= hostPort && hostPort < port + count);
+  gates.filter(
+    (one) => one.protocol === protocol && one.address === hostAddress && one.port <= hostPort && hostPort < one.port + one.count,
+  );
 
 /** Reports whether the address is in one of the subnets. */
 export const admits = (subnets: readonly string[], address: string): boolean =>

@@ -43,8 +43,9 @@ export const SAMPLE_PLAN: Required<Omit<NatPlan, "isStrict">> = {
   stubs: [{ address: "172.18.0.2", target: address }],
   unproxied: [port],
   gates: [
-    { address: "0.0.0.0", port: 8080, count: 1, admitted: ["10.0.0.0/8", "192.168.0.0/16"] },
-    { address: "fd00:4::2", port: 80, count: 2, admitted: [], isPending: true },
+    { protocol: "tcp", address: "0.0.0.0", port: 8080, count: 1, admitted: ["10.0.0.0/8", "192.168.0.0/16"] },
+    { protocol: "tcp", address: "fd00:4::2", port: 80, count: 2, admitted: [], isPending: true },
+    { protocol: "udp", address: "0.0.0.0", port: 5353, count: 1, admitted: [] },
   ],
   proxied: [],
   stations: [{ parent: "eth0", address: "192.0.2.3" }],

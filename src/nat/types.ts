@@ -122,8 +122,9 @@ export interface RelayedPorts extends HostPort {
   readonly admitted?: readonly string[];
 }
 
-/** `count` TCP ports that only admit some clients (gates.ts). */
+/** `count` ports that only admit some clients (gates.ts). */
 export interface Gate {
+  readonly protocol: Protocol;
   /** As in `HostPort`, or a sandbox's own address in routed mode. */
   readonly address: string;
   readonly port: number;

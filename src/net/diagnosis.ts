@@ -4,6 +4,7 @@
 export type Cause =
   | "no common network"
   | "isolated"
+  | "spare"
   | "fault"
   | "asleep"
   | "no member"

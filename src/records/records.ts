@@ -243,7 +243,7 @@ export interface SandboxRecord {
   readonly asleep?: Asleep;
   /** A Docker container's networks that have other drivers. Absent: it has none. */
   readonly foreign?: readonly ForeignNetwork[];
-  /** The TCP ports that Docker publishes on one of those, at a default address. Absent: there are none. */
+  /** The ports that Docker publishes on one of those. Absent: there are none. */
   readonly foreignPorts?: readonly PublishedPort[];
   /** The address of a Docker container's disconnected interface on docker_gwbridge, to which docker-proxy relays clients. */
   readonly stubAddress?: string;

@@ -284,7 +284,7 @@ export const DROP_ROWS: readonly { name: string; nodes: readonly string[]; text:
     name: "egress-denied",
     nodes: ["firewall", "lb"],
     text:
-      "the sender's `--egress` or a policy doesn't allow this destination, or the source address is spoofed",
+      "the sender's `--egress`, a policy or its role as a spare forbids this destination, or the source address is spoofed",
   },
   {
     name: "egress-fragment",

@@ -143,7 +143,7 @@ class Reporter {
     const verdict = this.#judge(client.view, server.view, called, one.protocol, one.server.port);
     const found = this.#diagnose(live, one);
     // The server's policy doesn't see a client that can't get to it.
-    const isApart = found?.cause === "no common network";
+    const isApart = found?.cause === "no common network" || found?.cause === "spare";
     const diagnosis = verdict.isAllowed || isApart ? found : absenceIn(verdict);
     live.message = {
       number: String(one.number),
@@ -201,6 +201,10 @@ class Reporter {
     const [from, to] = ends as [NumberedEnd, NumberedEnd];
     const [client, server] = one.isAnswer ? [to, from] : [from, to];
     const verdict = this.#judge(client.view, server.view, server.view.address, one.protocol, one.serverPort);
+    const mayHaveCause = DIAGNOSED.has(one.reason) || one.reason === "egress-denied";
+    const found = mayHaveCause ? this.#controller.networks.diagnose(callOf(client, server, one.protocol, one.serverPort)) : null;
+    // The engine drops a spare's packets like those that a list refuses.
+    const isSpare = found?.cause === "spare";
     return {
       number: one.number,
       from: from.number,
@@ -209,13 +213,11 @@ class Reporter {
       port: one.serverPort,
       reason: one.reason,
       text: one.text,
-      rule: verdict.isAllowed ? "" : verdict.by,
+      rule: verdict.isAllowed || isSpare ? "" : verdict.by,
       packets: String(one.packets),
       lastAt: new Date(one.lastMs).toISOString(),
       answers: one.isAnswer,
-      diagnosis: DIAGNOSED.has(one.reason)
-        ? this.#controller.networks.diagnose(callOf(client, server, one.protocol, one.serverPort))
-        : absenceIn(verdict),
+      diagnosis: DIAGNOSED.has(one.reason) || isSpare ? found : absenceIn(verdict),
     };
   }
 

@@ -9,6 +9,7 @@ import { holderOf } from "../plan/address-owners.ts";
 import { opensPort } from "../plan/allowlists.ts";
 import { viewEndpoint } from "../plan/endpoints.ts";
 import { hasPolicies } from "../plan/policies.ts";
+import { closedAddresses } from "../plan/spare-rules.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext } from "../state/context.ts";
 import { absentServer, nameFor, type WantedPort } from "../views/absent-servers.ts";
@@ -29,6 +30,7 @@ type RefusedContext = Pick<
   | "features"
   | "grandfathering"
   | "pending"
+  | "spares"
   | "state"
 >;
 
@@ -53,6 +55,8 @@ export function noteRefused(context: RefusedContext, refused: readonly Refusal[]
   for (const { port, address, isCaller, isAudit = false, protocol, destinationPort } of refused) {
     const endpoint = context.state.endpoints.get(port);
     if (endpoint === undefined || endpoint.sandboxId === null) continue;
+    // No list lacks anything, and the spare has its own warning.
+    if (!isCaller && closedAddresses(context, endpoint).includes(address)) continue;
     const wanted: WantedPort = { protocol: PROTOCOL_NAMES.get(protocol) ?? "other", number: destinationPort };
     if (!isCaller && absentServer(context, endpoint, address, wanted) !== null) continue;
     if (isCaller) {

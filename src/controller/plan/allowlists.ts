@@ -42,10 +42,11 @@ import { withLaptopHoles } from "./laptop-holes.ts";
 import { hasOlderRules } from "./older-sandboxes.ts";
 import { allowedAtSite, leadsToOtherHost } from "./own-sites.ts";
 import { type ClosingPolicies, closingPolicies, composeStations, hasIngressPolicy, isUnsure } from "./policies.ts";
+import { spareRules } from "./spare-rules.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
 type AgeContext = Records & Pick<PlanContext, "grandfathering">;
-type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare">;
+type HostsContext = Records & Pick<PlanContext, "cluster" | "names" | "overShare" | "spares">;
 type NameContext = Records & Pick<PlanContext, "attached" | "cluster">;
 type Limited = Pick<SandboxRecord, "id" | "egress" | "ingress" | "audit">;
 
@@ -200,6 +201,10 @@ function numberedRules(
       rules: policyRules({ port, list, network: network.id }, policiesWithout(policies, context.overShare.namespaces), direction.policies),
     })),
   ];
+  if (direction === EGRESS && !isEgress(view.network) && context.spares.has(sandbox.id)) {
+    const list = Math.max(direction.first, ...lists.map((one) => one.list)) + 1;
+    lists.push({ list, rules: spareRules(context, view.endpoint, list) });
+  }
   if (lists.some(({ list }) => list >= direction.first + LISTS_MAX)) {
     throw exhausted(
       `sandbox ${sandbox.name} would have more than ${LISTS_MAX} access lists, the most that an interface can have: connect it to fewer networks with policies or with ${direction.option}`,

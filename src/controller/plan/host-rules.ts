@@ -55,7 +55,18 @@ import { relayedWakers } from "./wakers.ts";
 
 type PartContext = Pick<
   PlanContext,
-  "state" | "drivers" | "members" | "openPorts" | "cluster" | "further" | "attached" | "names" | "openNames" | "door" | "grandfathering"
+  | "state"
+  | "drivers"
+  | "members"
+  | "openPorts"
+  | "cluster"
+  | "further"
+  | "attached"
+  | "names"
+  | "openNames"
+  | "door"
+  | "grandfathering"
+  | "spares"
 >;
 type RulesContext = Pick<PlanContext, "attached" | "cluster" | "state" | "drivers" | "ranges" | "underlay">;
 

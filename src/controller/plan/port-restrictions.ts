@@ -6,6 +6,8 @@
 //   a site that labels close       only the host
 //
 // Ports at which the user has named an address stay open. A container's label counts from its start, before its service has the domain.
+// All ports of a spare admit only the host, whatever their protocol and address, because nobody reads what is written there.
+//
 // nat/gates.ts applies the result, and views/restricted-ports.ts explains it.
 
 import { translates } from "../../nat/rules.ts";
@@ -38,7 +40,7 @@ import type { PlanContext } from "../state/plan-context.ts";
 import { hasOlderRules } from "./older-sandboxes.ts";
 import { claimedServices } from "./policies.ts";
 
-type RestrictionContext = Pick<PlanContext, "state" | "cluster" | "grandfathering" | "door">;
+type RestrictionContext = Pick<PlanContext, "state" | "cluster" | "grandfathering" | "door" | "spares">;
 export type PortOwner = SandboxRecord | ServiceRecord;
 
 export interface PortRestriction {
@@ -52,8 +54,11 @@ export interface PortRestriction {
   readonly isClosed?: true;
   /** Set while Weft doesn't know all of the container's labels. */
   readonly isPending?: true;
+  /** Set for a spare. It also concerns UDP, and ports at a named address. */
+  readonly isSpare?: true;
 }
 
+const SPARE: PortRestriction = { port: null, clients: [], reason: "the container is a spare", isSpare: true };
 const UNKNOWN: PortRestriction = { port: null, clients: [], reason: "Weft is waiting for the container's labels", isPending: true };
 
 export const isSandbox = (owner: PortOwner): owner is SandboxRecord => "namespacePath" in owner;
@@ -168,6 +173,7 @@ function servicesOf(context: RestrictionContext, sandbox: SandboxRecord): Servic
 }
 
 function ofSandbox(context: RestrictionContext, sandbox: SandboxRecord): PortRestriction[] {
+  if (context.spares.has(sandbox.id)) return [SPARE];
   if (sandbox.awaitsLabels || (sandbox.isUnnamed && sandbox.engine === "docker")) return [UNKNOWN];
   if (sandbox.service !== null && context.state.isServiceDamaged(sandbox.service.id))
     return [{ port: null, clients: [], reason: "the record of its service is damaged" }];
@@ -206,8 +212,10 @@ export const hasRestrictedPort = (context: RestrictionContext, owner: PortOwner)
   portRestrictions(context, owner).some((restriction) => owner.ports.some((port) => concerns(restriction, port)));
 
 /** Reports whether the restriction concerns one of these published ports. */
-export const concerns = ({ port }: PortRestriction, published: PublishedPort): boolean =>
-  isRestrictable(published) && (port === null || (published.port <= port && port < published.port + published.count));
+export function concerns({ port, isSpare }: PortRestriction, published: PublishedPort): boolean {
+  if (isSpare) return !isAtLoopback(published);
+  return isRestrictable(published) && (port === null || (published.port <= port && port < published.port + published.count));
+}
 
 /** The subnets of these clients. As at the front door, the hosts and the owner's networks are local. */
 export function admittedSubnets(
@@ -256,9 +264,10 @@ export function gatesOf(
       .filter(({ port }) => concerns(restriction, port))
       .flatMap(({ port: published, places }) => {
         const [offset, count] = wanted === null ? [0, published.count] : [wanted - published.port, 1];
+        const { protocol } = published;
         return places
           .map(firstPlace)
-          .map(({ address, port }) => ({ address, port: port + offset, count, admitted, ...(isPending && { isPending }) }));
+          .map(({ address, port }) => ({ protocol, address, port: port + offset, count, admitted, ...(isPending && { isPending }) }));
       });
   });
 }

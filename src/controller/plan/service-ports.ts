@@ -23,7 +23,7 @@ import { FAMILIES, type PublishTarget, placesOf, publishTargets, relaysOf, trans
 import { returningAddresses } from "./return-routes.ts";
 
 type Records = Pick<PlanContext, "state" | "drivers">;
-type WithUnderlay = Records & Pick<PlanContext, "underlay" | "cluster" | "grandfathering" | "door">;
+type WithUnderlay = Records & Pick<PlanContext, "spares" | "underlay" | "cluster" | "grandfathering" | "door">;
 type WithNat = Records & { readonly nat?: Pick<HostNat, "skipsClusterPorts"> };
 
 function entranceOf({ state }: Pick<PlanContext, "state">, { id }: ServiceRecord): EndpointRecord | undefined {

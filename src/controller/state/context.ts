@@ -243,6 +243,7 @@ export interface ApplyContext extends ViewContext {
   readonly forPlan: PlanContext;
   readonly declared: DeclaredOwners;
   readonly overShare: OverShare;
+  readonly spares: Map<Id, string>;
   readonly members: MemberWatch;
   readonly memberEvents: MemberEvents;
   readonly openNames: OpenNames;
@@ -307,6 +308,7 @@ export function createContext(
     memberEvents: new MemberEvents(),
     openNames,
     overShare: new OverShare(),
+    spares: new TrackedMap(),
     sleepers: new Map(),
     door: { host: null, listed: options.door?.listed ?? [], closed: new TrackedMap() },
     warnings: new HeldWarnings(),

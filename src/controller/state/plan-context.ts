@@ -66,6 +66,8 @@ export interface PlanContext extends HasRights {
     /** The claimed MACs that netns/mac-holder.ts holds. */
     readonly held: TrackedMap<Id, readonly string[]>;
   };
+  /** The projects of the containers that may do no work, by their sandboxes' ids (apply/spares.ts). */
+  readonly spares: Pick<ReadonlyMap<Id, string>, "get" | "has">;
   readonly declared: Pick<DeclaredOwners, "isMissing">;
   /** Each address of a name has an owner of its own, which is computed whenever that entry changes (apply/open-names.ts). */
   readonly openNames: Pick<OpenNames, "find" | "of">;

@@ -14,6 +14,7 @@ import { announce, applySysctls, configureInterface, settingsOf } from "../apply
 import { settlePorts } from "../apply/service-ports.ts";
 import { followMember } from "../apply/services.ts";
 import { settleAll } from "../apply/settle.ts";
+import { followSpares } from "../apply/spares.ts";
 import { findMoved } from "../changes/containers/moved-interfaces.ts";
 import { repairEgress } from "../changes/endpoints/connections.ts";
 import { leaveUnused } from "../changes/endpoints/host.ts";
@@ -161,6 +162,7 @@ async function declareStored(context: Context, missing: readonly SandboxRecord[]
     allRemoteEndpoints(context).map((row) => [row.id, row]),
   );
   const refused = (owner: string, error: Error): void => void failures.all.push({ what: `${owner}, an endpoint of another host`, error });
+  followSpares(context);
   const failed = await settleAll(context, { remote, refused });
   for (const [owner, error] of failed) failures.all.push({ what: describe(context, owner), error });
   for (const id of state.endpoints.keys()) {

@@ -16,13 +16,14 @@ import { doorServices } from "../plan/door-ports.ts";
 import { viewEndpoint, viewEndpoints } from "../plan/endpoints.ts";
 import { gatewaysOf, servicesAt } from "../plan/own-sites.ts";
 import { stationNetwork } from "../plan/policies.ts";
+import { closedAddresses } from "../plan/spare-rules.ts";
 import { allowlistsOf } from "../state/allowlists.ts";
 import type { ApplyContext, ViewContext } from "../state/context.ts";
 import { stepsAt } from "./explain.ts";
 
 export type AbsenceContext = Pick<
   ViewContext,
-  "attached" | "cluster" | "drivers" | "features" | "grandfathering" | "names" | "openNames" | "overShare" | "state"
+  "attached" | "cluster" | "drivers" | "features" | "grandfathering" | "names" | "openNames" | "overShare" | "spares" | "state"
 > &
   Pick<ApplyContext, "clock">;
 
@@ -50,7 +51,7 @@ export function nameFor(context: AbsenceContext, id: Id, address: string): strin
 /** For a connection that the endpoint's lists don't allow. Null: they lack its server. */
 export function absentServer(context: AbsenceContext, endpoint: EndpointRecord, address: string, wanted: WantedPort): Absence | null {
   const sandbox = context.state.sandboxes.get(endpoint.sandboxId ?? "");
-  if (sandbox === undefined || !isInside(context, address)) return null;
+  if (sandbox === undefined || !isInside(context, address) || closedAddresses(context, endpoint).includes(address)) return null;
   const isOfHost = context.attached.addresses.includes(address) || gatewaysOf(context, sandbox.id).includes(address);
   const site = isOfHost ? absentSite(context, sandbox, endpoint, address, wanted) : undefined;
   if (site !== undefined)

@@ -12,6 +12,7 @@ import { isEgress } from "../../records/roles.ts";
 import { awayOn } from "../plan/host-paths.ts";
 import { membersElsewhere, statusHere } from "../plan/member-states.ts";
 import { asleepSince } from "../plan/programs.ts";
+import { closedAddresses } from "../plan/spare-rules.ts";
 import type { ControllerOptions, ViewContext } from "../state/context.ts";
 import { type Arrival, addressOn, closedPort, missedPorts } from "./closed-ports.ts";
 import type { EndView } from "./ends.ts";
@@ -66,7 +67,11 @@ function onThePath(context: ViewContext, call: Call): Diagnosis | null {
   const network = context.state.networks.get(call.server.network?.id ?? "");
   if (network === undefined) return cutByFault(context, call);
   return (
-    apart(context, call, network) ?? isolated(context, call, network) ?? absent(context, call.server, network) ?? cutByFault(context, call)
+    apart(context, call, network) ??
+    ofSpare(context, call, network) ??
+    isolated(context, call, network) ??
+    absent(context, call.server, network) ??
+    cutByFault(context, call)
   );
 }
 
@@ -123,6 +128,12 @@ function apart(context: ViewContext, { client, server }: Call, network: NetworkR
     cause: "no common network",
     text: `${server.address} belongs to ${server.name} on network ${network.name}, and ${client.name} isn't on it: ${remedy}`,
   };
+}
+
+function ofSpare(context: ViewContext, { client, server }: Call, network: NetworkRecord): Diagnosis | null {
+  const endpoint = context.state.endpointsOfSandbox(client.id).find(({ networkId }) => networkId === network.id);
+  if (endpoint === undefined || !closedAddresses(context, endpoint).includes(server.address)) return null;
+  return { cause: "spare", text: `container ${client.name} is a spare, so it opens no connections to its project: see \`weft status\`` };
 }
 
 function isolated(context: ViewContext, { client, server }: Call, network: NetworkRecord): Diagnosis | null {

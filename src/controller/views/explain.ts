@@ -24,6 +24,7 @@ import { allowedAt, namedLists } from "../plan/allowlists.ts";
 import { viewEndpoints } from "../plan/endpoints.ts";
 import { exitOf } from "../plan/exits.ts";
 import { stationNetwork } from "../plan/policies.ts";
+import { closedAddresses } from "../plan/spare-rules.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName, podReference } from "../state/names.ts";
 import type { ExplainedStep, Explanation } from "../types.ts";
@@ -52,7 +53,10 @@ export interface ExplainRequest {
   ) => { readonly isDirect?: true | undefined; readonly calledAddresses?: readonly string[] | undefined } | undefined;
 }
 
-type Records = Pick<ViewContext, "attached" | "cluster" | "drivers" | "grandfathering" | "names" | "openNames" | "overShare" | "state">;
+type Records = Pick<
+  ViewContext,
+  "attached" | "cluster" | "drivers" | "grandfathering" | "names" | "openNames" | "overShare" | "spares" | "state"
+>;
 
 const stationsOn = (context: Records, networks: Iterable<NetworkRecord>): Station[] =>
   [...networks].flatMap((network) => stationNetwork(context, network).stations());
@@ -283,6 +287,13 @@ function portsByName(context: Records, client: Peer, { addresses, calledAs = [],
   ];
 }
 
+/** Reports whether the client is a spare, and the server belongs to its project. No list or policy can allow that. */
+function isClosedToSpare(context: Records, network: NetworkRecord, client: Peer, server: Peer): boolean {
+  const endpoints = context.state.endpointsOfSandbox(sandboxOf(context, client)?.id ?? "");
+  const closed = endpoints.flatMap((endpoint) => (endpoint.networkId === network.id ? closedAddresses(context, endpoint) : []));
+  return server.addresses.some((address) => closed.includes(address));
+}
+
 /** The decision of each list and of the policies of one side. */
 function stepsOf(context: Records, { network, own, direction, subject, peer, port }: Side): ExplainedStep[] {
   if (subject.station === null) return [];
@@ -291,6 +302,7 @@ function stepsOf(context: Records, { network, own, direction, subject, peer, por
   if (direction === "ingress" && isOfHost && !IS_ROOTLESS) return [];
   const sandbox = subject.station.names[0]!;
   const step = (by: string, isAllowed: boolean): ExplainedStep => ({ sandbox, direction, by, isAllowed });
+  if (direction === "egress" && isClosedToSpare(context, network, subject, peer)) return [step("the role spare", false)];
   const inside = insideRules(context.attached.subnets.map(formatPrefix)).map(({ prefix }) => prefix);
   // As in addressesOfCaller.
   const service = direction === "ingress" ? peer.station?.compose?.composeName : undefined;

@@ -49,7 +49,7 @@ export function restrictedPorts(context: ViewContext, owner: PortOwner): Restric
       const [first, count] = wanted === null ? [published.port, published.count] : [wanted, 1];
       const hostPort = published.hostPort === NO_PORT ? first : published.hostPort + first - published.port;
       const restrictions = all.filter((one) => one.port === null || one.port === wanted);
-      found.set(`${hostPort} ${first}`, { port: { ...published, hostPort, port: first, count }, restrictions });
+      found.set(`${published.protocol} ${hostPort} ${first}`, { port: { ...published, hostPort, port: first, count }, restrictions });
     }
   }
   return [...found.values()];
@@ -77,9 +77,9 @@ export function admissionText(restrictions: readonly PortRestriction[]): string 
   return `this host and ${[...lists.keys()].join(" that are also among ")}, because ${[...lists.values()].join(" and ")}`;
 }
 
-/** Says whom each restricted port admits. A container that is starting has no note. */
+/** Says whom each restricted port admits. A container that is starting has no note, and a spare has its warning. */
 export function restrictionNotes(context: ViewContext, owner: PortOwner): Diagnostic[] {
-  const found = restrictedPorts(context, owner).filter(({ restrictions }) => !restrictions.some(({ isPending }) => isPending));
+  const found = restrictedPorts(context, owner).filter(({ restrictions }) => !restrictions.some((one) => one.isPending || one.isSpare));
   if (found.length === 0 || keepsOpenPorts(context, owner)) return [];
   const note = diagnostic(isSandbox(owner) ? "port-restricted" : "service-port-restricted", owner.name);
   const whose = isSandbox(owner) ? `sandbox ${owner.name}` : `service ${owner.name}`;
@@ -95,7 +95,7 @@ export function restrictionNotes(context: ViewContext, owner: PortOwner): Diagno
 /** Names the restricted sites' ports that are open at 0.0.0.0 or ::. Their user may have copied that address from an example. */
 export function openingNotes(context: ViewContext, sandbox: SandboxRecord): Diagnostic[] {
   const open = sandbox.ports.filter((port) => ANYWHERE.includes(port.hostAddress ?? "") && !isRestrictable(port));
-  const restrictions = open.length === 0 ? [] : portRestrictions(context, sandbox).filter(({ isPending }) => !isPending);
+  const restrictions = open.length === 0 ? [] : portRestrictions(context, sandbox).filter((one) => !one.isPending && !one.isSpare);
   const notes = new Map<number, Diagnostic>();
   for (const port of open) {
     const restriction = restrictions.find((one) => concerns(one, { ...port, hostAddress: null }));
@@ -127,10 +127,11 @@ function restrictionSteps(
   }));
 }
 
-/** For a client outside, at `address`. `port`: the server's own. Nothing restricts it if it is also published at a named address. */
+/** For a client outside, at `address`. `port`: the server's own. No domain restricts it if it is also published at a named address. */
 export function stepsAtOwnPort(context: ViewContext, server: PortOwner, address: string, port: Port): ExplainedStep[] {
   const isUsed = (one: PublishedPort): boolean => covers(one, one.port, port);
-  if (port === null || server.ports.some((one) => isUsed(one) && !isRestrictable(one) && !isAtLoopback(one))) return [];
+  const isOpen = (one: PublishedPort): boolean => !isRestrictable(one) && !isAtLoopback(one) && !context.spares.has(server.id);
+  if (port === null || server.ports.some((one) => isUsed(one) && isOpen(one))) return [];
   return restrictionSteps(context, server, address, isUsed);
 }
 

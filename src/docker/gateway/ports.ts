@@ -45,9 +45,9 @@ function withDefaults(bound: readonly PublishedPort[], requested: readonly PortB
   });
 }
 
-/** The TCP ports without a named address, of a container whose gateway isn't Weft. A domain's restrictions still apply to them. */
+/** The ports of a container whose gateway isn't Weft. The restrictions of a domain or a spare still apply to them. */
 export const foreignPorts = (endpoints: readonly Pick<StoredEndpoint, "bound" | "requested">[]): PublishedPort[] =>
-  takenPorts(endpoints, { 4: "proxied", 6: "proxied" }).filter(({ protocol, isDefaultAddress }) => protocol === "tcp" && isDefaultAddress);
+  takenPorts(endpoints, { 4: "proxied", 6: "proxied" });
 
 /** Without its userland proxy, Docker binds no IPv6 ports for a bridge without IPv6, such as docker_gwbridge. */
 function missingIpv6(bound: readonly PublishedPort[], requested: readonly PortBinding[]): PublishedPort[] {

@@ -51,7 +51,7 @@ const FIELDS: { readonly [Field in keyof NatPlan]-?: fc.Arbitrary<Exclude<NatPla
   isStrict: fc.constant(true),
   stubs: some({ address: "127.9.0.1", target: "10.1.0.2" }, { address: "127.9.0.2", target: "10.1.4.2" }),
   unproxied: some({ protocol: "tcp" as const, hostAddress: "0.0.0.0", hostPort: 81, count: 1 }),
-  gates: some(...[8000, 8001].map((port) => ({ address: "0.0.0.0", port, count: 1, admitted: [] }))),
+  gates: some(...[8000, 8001].map((port) => ({ protocol: "tcp" as const, address: "0.0.0.0", port, count: 1, admitted: [] }))),
   stations: some({ parent: "eth0", address: "192.0.2.77" }, { parent: "eth0", address: "192.0.2.78" }),
   departures: some({ from: "10.1.0.2", as: "192.0.2.9" }, { from: "10.1.0.3", as: "192.0.2.9" }),
   standIns: some({ from: "10.1.0.2", to: "10.1.3.9", as: "248.1.0.1" }, { from: "10.1.0.2", to: "10.1.3.9", as: "248.1.0.7" }),

@@ -5,13 +5,14 @@ import { HostPorts } from "../../../src/nat/host-ports.ts";
 import type { Gate, RelayedPorts } from "../../../src/nat/types.ts";
 
 const PORT: RelayedPorts = { protocol: "tcp", hostAddress: "::", hostPort: 8080, count: 1, target: "10.0.0.2", targetPort: 80 };
-const gate = (...admitted: string[]): Gate => ({ address: "::", port: 8080, count: 1, admitted });
+const gate = (...admitted: string[]): Gate => ({ protocol: "tcp", address: "::", port: 8080, count: 1, admitted });
 
 it.each<[string, readonly Gate[], RelayedPorts, boolean]>([
   ["that only admits the host", [gate()], PORT, false],
   ["that admits a subnet", [gate("fd00::/8")], PORT, true],
   ["whose container is starting", [{ ...gate(), isPending: true }], PORT, true],
   ["in a range with open ones", [gate()], { ...PORT, count: 2 }, true],
+  ["whose gate is for UDP", [{ ...gate(), protocol: "udp" }], { ...PORT, protocol: "udp" }, false],
   ["with the same number for UDP", [gate()], { ...PORT, protocol: "udp" }, true],
 ])("checks other firewalls for a port %s, unless no other machine can use it", (_, gates, port, isChecked) => {
   expect(forOthers([port], gates)).toEqual(isChecked ? [port] : []);

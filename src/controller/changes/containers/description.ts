@@ -7,6 +7,7 @@ import { SETTING_LABELS } from "../../../records/settings.ts";
 import { endpointKey, sandboxKey } from "../../../store/keys.ts";
 import { refreshLinkingSandboxes } from "../../apply/sandboxes.ts";
 import { settleRest } from "../../apply/settle.ts";
+import { followSpares } from "../../apply/spares.ts";
 import { commit, put } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { exclusive, sandboxLock } from "../../state/locks.ts";
@@ -85,6 +86,7 @@ async function change(
       ...endpoints.flatMap(({ before, after }) => (isDeepStrictEqual(after, before) ? [] : [put(endpointKey(after.id), after)])),
     ];
     if (puts.length > 0) await commit(context, puts);
+    followSpares(context);
     return refused;
   });
   await settleRest(context);

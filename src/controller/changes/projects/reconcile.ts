@@ -20,6 +20,7 @@ import { composeNamesOf } from "../../../records/projects.ts";
 import type { Id, SandboxRecord } from "../../../records/records.ts";
 import { SANDBOX_PREFIX } from "../../../store/keys.ts";
 import { settleRest } from "../../apply/settle.ts";
+import { followSpares } from "../../apply/spares.ts";
 import { isHeldBack } from "../../plan/spares.ts";
 import { type Context, labelWarning } from "../../state/context.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
@@ -78,6 +79,7 @@ export function followProjects(context: Context, timers: Timers = systemTimers):
 
 /** The caller holds `LABELS_LOCK`. */
 async function pass(context: Context, looksAt: (id: Id) => boolean): Promise<void> {
+  if (followSpares(context)) await settleRest(context);
   await followContainers(context, looksAt);
   await followRenames(context);
   await bringBack(context);

@@ -157,7 +157,7 @@ describe.each(["member", "service"])("the port of a %s", (owner) => {
     await bench.controller.networks.remove("own");
     await bench.controller.networks.create({ name: "own", options: { "com.docker.network.bridge.host_binding_ipv4": "192.0.2.1" } });
     await publish(LOCKED);
-    expect(nat.plan.gates).toEqual([{ address: "192.0.2.1", port: 9090, count: 1, admitted: [] }]);
+    expect(nat.plan.gates).toEqual([{ protocol: "tcp", address: "192.0.2.1", port: 9090, count: 1, admitted: [] }]);
   });
 });
 

@@ -10,7 +10,7 @@ const FIELDS = {
   ...{ leavingElsewhere: 0, locks: 0, log: 0, machines: 0, memberEvents: 0, members: 0, nameServers: 0 },
   ...{ names: 0, namespaces: 0, nat: 0, openNames: 0, openPorts: 0, overShare: 0, pending: 0 },
   ...{ programs: 0, randomBytes: 0, ranges: 0, records: 0, remoteEndpoints: 0, rights: 0, rows: 0 },
-  ...{ running: 0, sleepers: 0, state: 0, stateDir: 0, store: 0, underlay: 0, warnings: 0 },
+  ...{ running: 0, sleepers: 0, spares: 0, state: 0, stateDir: 0, store: 0, underlay: 0, warnings: 0 },
 };
 
 it("has at most 50 fields", () => {
