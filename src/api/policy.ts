@@ -124,7 +124,7 @@ export const policyHandlers = (
       return await between(client, server);
     });
     const diagnosis = await failure;
-    const isAboutPath = diagnosis?.cause === "no common network" || diagnosis?.cause === "isolated";
+    const isAboutPath = ["no common network", "isolated", "spare"].includes(diagnosis?.cause ?? "");
     const allowed = explained.isAllowed && !isAboutPath && diagnosis?.cause !== "fault";
     const { bypass } = explained;
     const steps = explained.steps.map(({ isAllowed, ...step }) => ({ ...step, allowed: isAllowed }));

@@ -112,7 +112,8 @@ export class DockerDriver {
     const identity = (await identify?.(namespacePath, networkId, network.id)) ?? null;
     if (identity !== null) await this.#endLastRun(identity.description.name, namespacePath);
     const name = `docker-${shortId(id)}`;
-    await host.projects.admit({ name: identity?.description.name ?? name, labels: identity?.labels ?? {}, network: network.id });
+    const { labels = {}, firstStart } = identity ?? {};
+    await host.projects.admit({ name: identity?.description.name ?? name, labels, network: network.id, ...(firstStart && { firstStart }) });
     const others = records.endpointsIn(namespacePath).flatMap(([other, one]) => (other === id ? [] : one));
     const all = [endpoint, ...others];
     const known =

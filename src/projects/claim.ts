@@ -37,6 +37,8 @@ export interface ListedContainer extends ComposeNames {
   readonly copiesFiles?: readonly string[];
   readonly hasDomain?: boolean;
   readonly hasReadOnlyMount?: boolean;
+  /** See `dependsOnOf`. */
+  readonly dependsOn?: Readonly<Record<string, string>>;
   /** The values of the label `weft-project-id` on its project's networks. */
   readonly projectIds?: readonly string[];
 }

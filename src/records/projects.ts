@@ -25,6 +25,10 @@ export const shownNetworkName = ({ name, composeName }: Pick<NetworkRecord, "nam
 export const shownServiceName = ({ name, project, composeName }: Pick<ServiceRecord, "name" | "project" | "composeName">): string =>
   project === undefined || composeName === undefined ? name : `${project}/${composeName}`;
 
-/** Compose writes `depends_on` as "db:service_started:false,cache:service_healthy:true". */
-export const dependenciesOf = ({ labels }: Pick<SandboxRecord, "labels">): string[] =>
-  (labels["com.docker.compose.depends_on"] ?? "").split(",").flatMap((one) => one.split(":")[0] || []);
+/** The condition for each service in `depends_on`. Compose writes that as "db:service_started:false,cache:service_healthy:true". */
+export function dependsOnOf({ labels }: Pick<SandboxRecord, "labels">): Record<string, string> {
+  const entries = (labels["com.docker.compose.depends_on"] ?? "").split(",").map((one) => one.split(":"));
+  return Object.fromEntries(entries.flatMap(([name, condition = ""]) => (name ? [[name, condition]] : [])));
+}
+
+export const dependenciesOf = (container: Pick<SandboxRecord, "labels">): string[] => Object.keys(dependsOnOf(container));

@@ -45,6 +45,7 @@ export interface ServiceConfig {
   readonly secrets?: readonly SecretReference[];
   readonly configs?: readonly SecretReference[];
   readonly ports?: readonly (string | PortConfig)[];
+  readonly expose?: readonly (string | number)[];
   readonly volumes_from?: readonly string[];
   readonly depends_on?: Readonly<Record<string, { readonly required?: boolean; readonly [key: string]: unknown }>>;
   readonly profiles?: readonly string[];

@@ -99,7 +99,7 @@ export interface Network {
 
 export interface Image {
   readonly Id: string;
-  readonly Config?: (Partial<Container["Config"]> & { readonly Volumes?: object | null }) | null;
+  readonly Config?: (Partial<Container["Config"]> & { readonly Volumes?: object | null; readonly ExposedPorts?: object | null }) | null;
   /** Compose 1 needs this field, which newer Dockers omit. */
   readonly ContainerConfig?: object;
 }

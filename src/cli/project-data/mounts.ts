@@ -31,9 +31,11 @@ export interface ServiceMounts {
   readonly missing: readonly Missing[];
   /** A container also gets the labels of its image. */
   readonly imageLabels: Labels;
+  /** Set if its image is here, and exposes no port. */
+  readonly imageLacksPorts: boolean;
 }
 
-const NONE: ServiceMounts = { mounts: [], missing: [], imageLabels: {} };
+const NONE: ServiceMounts = { mounts: [], missing: [], imageLabels: {}, imageLacksPorts: false };
 
 const targetOf = (path: string): string => posix.resolve("/", unescaped(path));
 
@@ -73,7 +75,8 @@ async function mountsOfImage(docker: Docker, files: ProjectFiles, name: string):
   const image = await docker.image(reference);
   if (image === null) return { ...NONE, missing: [{ kind: service.build ? "build" : "image", name: reference, service: name }] };
   const mounts = Object.keys(image.Config?.Volumes ?? {}).map((path) => plainMount("volume", path, name));
-  return { mounts, missing: [], imageLabels: image.Config?.Labels ?? {} };
+  const imageLacksPorts = Object.keys(image.Config?.ExposedPorts ?? {}).length === 0;
+  return { mounts, missing: [], imageLabels: image.Config?.Labels ?? {}, imageLacksPorts };
 }
 
 async function mountsOfContainer(docker: Docker, reference: string, borrower: string): Promise<ServiceMounts> {
@@ -116,5 +119,6 @@ export async function mountsOf(
     mounts: [...byTarget.keys()].sort().map((target) => byTarget.get(target)!),
     missing: parts.flatMap(({ missing }) => missing),
     imageLabels: ofImage.imageLabels,
+    imageLacksPorts: ofImage.imageLacksPorts,
   };
 }

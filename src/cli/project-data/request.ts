@@ -7,6 +7,7 @@ import { ID_LABEL } from "../../records/project-ids.ts";
 import { dockerName, driversOf, type NetworkConfig, networkKeysOf, type ServiceConfig, scaleOf, unescaped } from "../compose/config.ts";
 import type { Docker, Labels } from "../compose/docker.ts";
 import { isActive } from "../compose/profiles.ts";
+import { awaitedServices } from "../compose/stages.ts";
 import type { ProjectFiles } from "./files.ts";
 import { type Missing, type Mount, mountsOf } from "./mounts.ts";
 
@@ -29,7 +30,13 @@ export interface StartingService {
   readonly networks: readonly PlannedNetwork[];
   /** The service whose network namespace it uses. Empty: none. */
   readonly sharesWith: string;
+  /** As in PlannedService of project.proto. */
+  readonly lacksPorts: boolean;
+  readonly dependsOn: Readonly<Record<string, string>>;
 }
+
+const dependsOnOf = (service: ServiceConfig): Record<string, string> =>
+  Object.fromEntries(awaitedServices(service).map((name) => [name, String(service.depends_on?.[name]?.condition ?? "service_started")]));
 
 const sharesWithOf = ({ network_mode: mode = "" }: ServiceConfig): string => /^service:(.*)/.exec(mode)?.[1] ?? "";
 
@@ -59,7 +66,7 @@ export async function startingServices(docker: Docker, files: ProjectFiles, name
   const services: StartingService[] = [];
   for (const name of namesToStart(files, named)) {
     const service = config.services[name]!;
-    const { mounts, missing, imageLabels } = await mountsOf(docker, files, name);
+    const { mounts, missing, imageLabels, imageLacksPorts } = await mountsOf(docker, files, name);
     const labels = Object.entries(service.labels ?? {}).map(([key, value]) => [key, unescaped(String(value))]);
     services.push({
       name,
@@ -68,6 +75,8 @@ export async function startingServices(docker: Docker, files: ProjectFiles, name
       missing,
       networks: networkKeysOf(service).map((key) => plannedNetwork(compose.invocation.name, key, config.networks?.[key])),
       sharesWith: sharesWithOf(service),
+      lacksPorts: imageLacksPorts && !service.ports?.length && !service.expose?.length,
+      dependsOn: dependsOnOf(service),
     });
   }
   return services;
@@ -96,12 +105,14 @@ export async function otherServices(docker: Docker, files: ProjectFiles, startin
 
 /** Returns the request of PreviewData. */
 export function requestFor(project: string, services: readonly StartingService[], others: readonly StartingService[]): PreviewDataRequest {
-  const planned = ({ name, labels, mounts, networks, sharesWith }: StartingService): PlannedService => ({
+  const planned = ({ name, labels, mounts, networks, sharesWith, lacksPorts, dependsOn }: StartingService): PlannedService => ({
     name,
     labels,
     mounts: mounts.map((one) => plannedMount(one, [...services, ...others])),
     spans: networks.some(({ spans }) => spans),
     sharesWith,
+    lacksPorts,
+    dependsOn,
     externalNetworks: networks.filter(({ isExternal }) => isExternal).map((one) => one.name),
   });
   return { name: project, ids: idsOf(services), services: services.map(planned), otherServices: others.map(planned) };

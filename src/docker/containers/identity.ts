@@ -69,7 +69,12 @@ function withDomainInDoubt({ labels, doubtful }: ContainerDescription): Pick<Con
 export interface Identity extends ListSources {
   readonly description: ContainerDescription;
   readonly places: readonly StoredPlace[];
+  /** Set if it was created after the upgrade, and has never run. A start that fails doesn't count. */
+  readonly firstStart?: { readonly lacksPorts: boolean };
 }
+
+/** Go's zero time, which Docker stores for a container that has never run. */
+const NEVER = "0001-01-01T00:00:00Z";
 
 /**
  * Identifies a container that joins Docker's network `networkId`, which is Weft's `network`. Null: Docker's files can't be read. Throws
@@ -100,19 +105,21 @@ export async function identify(
   const sorted = await sortLabels({ get }, records, id, container, other);
   if (!isServiceKnown) return null;
   const sources = listSources(id, container, sorted);
+  const isOlder = host.grandfathering.predates("0.8.0", sorted.createdAt);
   const [withoutUnit] = wantsOptions({ engine: "docker", labels: sorted.labels }) ? missingUnits(sorted.labels) : [];
-  if (withoutUnit !== undefined && !host.grandfathering.predates("0.8.0", sorted.createdAt))
-    refusedFor(sources, invalidArgument(withoutUnit));
+  if (withoutUnit !== undefined && !isOlder) refusedFor(sources, invalidArgument(withoutUnit));
   const hosts = extraHosts(container.HostConfig.ExtraHosts, settings, stored.bridgeGateways);
   const whole = beforeService(descriptionOf({ id, container, sorted, hosts, network, aliases }));
   const later = [DOMAIN_LABEL, SERVICE_LABEL, ...OPTION_LABELS];
   const labels = Object.fromEntries(Object.entries(sorted.labels).filter(([key]) => !later.includes(key)));
   // An older container may use a server outside that has the name of a service without containers.
-  const composeOutline = host.grandfathering.predates("0.8.0", sorted.createdAt) ? undefined : await readOutline(sorted.labels);
+  const composeOutline = isOlder ? undefined : await readOutline(sorted.labels);
   const description: ContainerDescription = {
     ...{ ...whole, labels, ...withDomainInDoubt(whole) },
     ...(composeOutline && { composeOutline }),
     ...(!isComplete && { isProvisional: true }),
   };
-  return { ...sources, description, places: stored.places };
+  const isNew = !isOlder && container.State?.StartedAt === NEVER;
+  const lacksPorts = Object.keys(container.Config.ExposedPorts ?? {}).length === 0;
+  return { ...sources, description, places: stored.places, ...(isNew && { firstStart: { lacksPorts } }) };
 }

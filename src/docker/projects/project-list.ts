@@ -6,7 +6,7 @@ import type { ListedContainer } from "../../projects/claim.ts";
 import { COPIES_LABEL, copiesAskedBy, DOMAIN_LABEL, isOneOff, type Labels } from "../../projects/labels.ts";
 import { startOf } from "../../records/compose-start.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
-import { composeNamesOf, PROJECT_LABEL } from "../../records/projects.ts";
+import { composeNamesOf, dependsOnOf, PROJECT_LABEL } from "../../records/projects.ts";
 import { completeLists, type DockerContext } from "../host.ts";
 import { isRunning, type Listed, type NetworkAnswer } from "../mirror/answers.ts";
 import { dataPaths } from "./data-paths.ts";
@@ -33,6 +33,7 @@ export function listProjects(context: DockerContext): void {
       isRunning: isRunning(one),
       hasDomain: Boolean((given ?? labels)[DOMAIN_LABEL]),
       hasReadOnlyMount: one.Mounts?.some(({ RW }) => !RW) ?? false,
+      dependsOn: dependsOnOf({ labels }),
       projectIds: projectIdsOn(networks, names.project),
       ...(labels[COPIES_LABEL] && { copiesFiles: startOf(labels).files.map((path) => basename(path)) }),
       ...(data !== undefined && { dataPath: data.paths[0]!, dataSources: data.sources }),

@@ -1,6 +1,7 @@
 // Decides which mounts of a container are data. It only looks at paths, and never at what a program writes.
 // docs/data-owners.md lists the exceptions for users.
 import { hash } from "node:crypto";
+import type { ServiceOutline } from "./idle-spares.ts";
 
 export interface Mount {
   /** "volume", "bind" or "tmpfs". */
@@ -15,9 +16,7 @@ export interface Mount {
 }
 
 /** A service in a project's Compose files. The fields are those of PlannedService in project.proto. */
-export interface PlannedService {
-  readonly name: string;
-  readonly labels: Readonly<Record<string, string>>;
+export interface PlannedService extends ServiceOutline {
   readonly mounts: readonly {
     readonly type: string;
     readonly source: string;

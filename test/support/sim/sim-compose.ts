@@ -8,6 +8,7 @@ import { bareAddress } from "../../../src/net/text.ts";
 import { labelledOrMistake } from "../../../src/projects/access.ts";
 import type { ListedContainer } from "../../../src/projects/claim.ts";
 import { copiesAskedBy, wantsService } from "../../../src/projects/labels.ts";
+import { dependsOnOf } from "../../../src/records/projects.ts";
 import type { Bench } from "../fakes/controller.ts";
 
 /** The labels of each service. */
@@ -21,6 +22,9 @@ export const VOLUME = { volume: "data" } as const;
 
 /** Among a service's labels: it has a mount with `:ro`. */
 export const READ_ONLY = { readOnly: "conf" } as const;
+
+/** Among a service's labels: it neither exposes nor publishes a port. */
+export const WITHOUT_PORTS = { ports: "none" } as const;
 
 export interface Container {
   readonly project: string;
@@ -71,6 +75,7 @@ function listed(container: Container): ListedContainer & { readonly awaitsNetwor
     isRunning: sandbox !== null,
     domains: typeof domains === "string" ? [] : domains.map(domainText),
     hasDomain: labels["weft.domain"] !== undefined,
+    dependsOn: dependsOnOf({ labels }),
     ...(hasStarted && { copies: copiesAskedBy(labels) }),
     ...(projectId !== undefined && { projectIds: [projectId] }),
     ...(labels.volume !== undefined && { dataPath: `/${labels.volume}`, dataSources: (labels.source ?? service).split(",") }),
@@ -287,7 +292,7 @@ export class SimCompose {
     const { name, labels, network, service } = container;
     const { containers, projects, sandboxes } = this.bench.controller;
     container.hasStarted = true;
-    await projects.admit({ name, labels, network });
+    await projects.admit({ name, labels, network, ...(!container.hasRun && { firstStart: { lacksPorts: labels.ports === "none" } }) });
     const namespacePath = `/run/docker/netns/${++made}`;
     const ipv4 = bareAddress(await this.#lease(container));
     this.bench.namespaces.addForeign(namespacePath);

@@ -4,11 +4,12 @@ import { forbidden, hasCode, unavailable } from "../../../base/errors.ts";
 import { say } from "../../../base/phrase.ts";
 import { asMember } from "../../../projects/data/membership.ts";
 import { isOneOff, type Labels } from "../../../projects/labels.ts";
-import { composeNamesOf } from "../../../records/projects.ts";
+import { composeNamesOf, dependsOnOf } from "../../../records/projects.ts";
 import type { Id } from "../../../records/records.ts";
 import { placementOf } from "../../plan/placements.ts";
 import type { Context } from "../../state/context.ts";
 import { changeSharing, projectRows, projectsOf, sharingOf } from "../../state/projects.ts";
+import { refusalOfIdleSpare } from "../../views/project-data/idle-spares.ts";
 import { separate, whyRefused } from "../../views/project-data/membership-texts.ts";
 import { refreshProjects } from "./sharing.ts";
 
@@ -16,17 +17,23 @@ export interface StartingContainer {
   readonly name: string;
   readonly labels: Labels;
   readonly network: Id;
+  /** Set if it was created after the upgrade, and has never run. */
+  readonly firstStart?: { readonly lacksPorts: boolean };
 }
 
-/** Call this before a container gets an interface. A service that this host already has on the cluster's networks is never refused. */
-export async function admit(context: Context, { labels, network }: StartingContainer): Promise<void> {
+/** Call this before a container gets an interface. A restart is never refused. */
+export async function admit(context: Context, { labels, network, firstStart }: StartingContainer): Promise<void> {
   const names = composeNamesOf({ engine: "docker", labels });
   if (names === null || !context.state.networks.get(network)?.cluster) return;
   const { project, composeName } = names;
-  await refreshProjects(context, project, composeName);
+  // The last list may have the mounts of a new container's predecessor.
+  await refreshProjects(context, project, firstStart ? undefined : composeName);
   const before = projectsOf(context).claims.get(project)?.data?.services ?? [];
   const isKnown = placementOf(context, project).here !== null && before.some(({ name }) => name === composeName);
   if (!isKnown || isOneOff({ labels })) await requireChoice(context, project);
+  if (firstStart === undefined || isOneOff({ labels })) return;
+  const refusal = refusalOfIdleSpare(context, project, { name: composeName, labels, ...firstStart, dependsOn: dependsOnOf({ labels }) });
+  if (refusal !== undefined) throw refusal;
 }
 
 /** Makes the project this host's if no other has started it. Throws if one has, and nobody has chosen what this host's copy is. */

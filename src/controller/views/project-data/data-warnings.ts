@@ -9,9 +9,13 @@ import type { OwnPlacement, Placement } from "../../../projects/data/placement.t
 import { answersForOthers } from "../../../projects/data/roles.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
+import { hasOlderRules } from "../../plan/older-sandboxes.ts";
 import { type PlacementContext, placedProjects, placementOf, roleHere, sharedContainers } from "../../plan/placements.ts";
+import type { ViewContext } from "../../state/context.ts";
 import { listedOf } from "../../state/projects.ts";
 import { hostName, separate, toReclaim } from "./membership-texts.ts";
+
+type Records = PlacementContext & Pick<ViewContext, "grandfathering">;
 
 /** A project of which this host is a member, with containers on the cluster's networks. */
 interface Placed extends Placement {
@@ -30,7 +34,7 @@ const moveStep = (project: string, service: string, host: string, flags = ""): P
 const containerOf = (context: PlacementContext, project: string, name: string): ListedContainer | undefined =>
   listedOf(context, project).find(({ composeName }) => composeName === name);
 
-export function dataWarnings(context: PlacementContext): Diagnostic[] {
+export function dataWarnings(context: Records): Diagnostic[] {
   const ofProjects = placedProjects(context).flatMap((project) => {
     const { here, ...placement } = placementOf(context, project);
     if (here === null || placement.membership !== "member") return [];
@@ -41,7 +45,7 @@ export function dataWarnings(context: PlacementContext): Diagnostic[] {
   return [...ofSpares(context), ...ofProjects];
 }
 
-function ofSpares(context: PlacementContext): Diagnostic[] {
+function ofSpares(context: Records): Diagnostic[] {
   return sharedContainers(context).flatMap(({ sandbox, project, composeName: name }) => {
     // A clone has its own warning, with the only remedies that work there.
     if (roleHere(context, { project, composeName: name }) !== "spare" || context.cluster?.self?.isClone) return [];
@@ -51,7 +55,10 @@ function ofSpares(context: PlacementContext): Diagnostic[] {
     const owner = hostName(context, entry.owner);
     const warn = diagnostic("second-copy", sandbox.name);
     const data = listed === undefined || listed.dataPath !== undefined ? ` with data of its own in ${listed?.dataPath ?? "a volume"}` : "";
-    const what = `container ${sandbox.name} is a spare copy of ${project}/${name}${data}, so the name ${name}`;
+    const limits = hasOlderRules(context, sandbox)
+      ? "Until it is recreated, it can still take work from the project's services and at its ports"
+      : "It can't connect to the project's services, and its ports only admit this host";
+    const what = `container ${sandbox.name} is a spare copy of ${project}/${name}${data}. ${limits}. The name ${name}`;
     const stop = command(`docker stop ${sandbox.name}`);
     if (!here!.mayDeploy)
       return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${separate(project)}`}`;

@@ -4,6 +4,7 @@ import { type Phrase, render, say } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ListedContainer } from "../../../projects/claim.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
+import { wouldIdle } from "../../../projects/data/idle-spares.ts";
 import { idOrMistake } from "../../../projects/data/ids.ts";
 import { type Membership, withOwnId } from "../../../projects/data/membership.ts";
 import type { DataFound, PlannedService } from "../../../projects/data/mounts.ts";
@@ -14,6 +15,7 @@ import type { ViewContext } from "../../state/context.ts";
 import { enginesOf } from "../../state/engines.ts";
 import { listedOf } from "../../state/projects.ts";
 import { refusalOfNewId } from "./choices.ts";
+import { whyIdle } from "./idle-spares.ts";
 import { share, whyOther, whyRefused } from "./membership-texts.ts";
 import { localNetworksOf, namesakeHosts, recreateNetworks } from "./namesakes.ts";
 
@@ -64,6 +66,11 @@ export function previewData(context: Records, { name: project, ids, services, ot
   const planned = services.map((one) => plannedContainer(context, project, one, data.get(one.name)));
   const { membership, explanation, placement } = outcomeOf(context, project, id, planned, services);
   const names = sorted([...services.map(({ name }) => name), ...(placement?.owners.map(({ name }) => name) ?? [])]);
+  const idle = services.flatMap((one) => {
+    const isNewSpare = placement?.here?.copies.get(one.name)?.role === "spare" && !present.here?.copies.get(one.name)?.isRunning;
+    return isNewSpare && wouldIdle(one, [...services, ...otherServices]) ? one.name : [];
+  });
+  const refusals = idle.map((name) => say`A start would fail, because ${whyIdle(context, placement!, name, data.get(name)?.paths[0])}.`);
   const previews = names.map((name): ServicePreview => {
     // A new service on another's volume has its owner before it starts.
     const inherited = placement?.owners.find((entry) => entry.name === name && entry.owner !== context.cluster?.self?.id);
@@ -73,10 +80,13 @@ export function previewData(context: Records, { name: project, ids, services, ot
     const paths = requested === undefined ? [] : [...(data.get(name)?.paths ?? [])];
     // Clients reach a sidecar by the name of the service whose network it uses.
     const answersAs = requested?.sharesWith || name;
-    const role = roleOf(placement, answersAs, requested !== undefined, (data.get(answersAs)?.paths ?? []).length > 0);
+    const role = idle.includes(name)
+      ? "idle"
+      : roleOf(placement, answersAs, requested !== undefined, (data.get(answersAs)?.paths ?? []).length > 0);
     return { name, dataPaths: paths, owner: ownerName, ownerLeft: owner !== undefined && ownerName === "", role };
   });
-  return { clusterId: present.id ?? "", membership, explanation: render(explanation, "compose"), services: previews };
+  const sentences = [explanation, ...refusals].map((phrase) => render(phrase, "compose"));
+  return { clusterId: present.id ?? "", membership, explanation: sentences.join(" "), services: previews };
 }
 
 function roleOf(placement: Placement | undefined, name: string, isRequested: boolean, hasData: boolean): string {

@@ -23,7 +23,7 @@ const place = z
 const configFile = z.object({
   Name: z.string(),
   Created: z.string().exactOptional(),
-  State: z.object({ Running: z.boolean() }).optional(),
+  State: z.object({ Running: z.boolean(), StartedAt: z.string().optional() }).optional(),
   Image: z.string(),
   ImageManifest: z.object({ platform: z.object({ architecture: z.string(), variant: z.string().exactOptional() }).nullish() }).nullish(),
   Config: z.object({

@@ -1,10 +1,16 @@
 // What a spare may do: the rules and gates that its host declares. test/nightly/projects-spares.test.ts sends real traffic.
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import type { WeftError } from "../../../../src/base/errors.ts";
+import { render } from "../../../../src/base/phrase.ts";
+import { NO_GRANDFATHERING } from "../../../../src/controller/state/grandfathering.ts";
 import { admits } from "../../../../src/nat/gates.ts";
 import { bareAddress } from "../../../../src/net/text.ts";
 import { CALLER_LISTS } from "../../../../src/policy/rules.ts";
+import type { Labels } from "../../../../src/projects/labels.ts";
+import { dependsOnOf } from "../../../../src/records/projects.ts";
 import type { PublishedPort } from "../../../../src/records/records.ts";
 import { DataStory } from "../../../support/sim/data-stories.ts";
+import { type ComposeServices, READ_ONLY, VOLUME, WITHOUT_PORTS } from "../../../support/sim/sim-compose.ts";
 
 const INTERNET = ["198.51.100.7", "2001:db8::7"];
 
@@ -58,6 +64,16 @@ describe("a spare's connections", () => {
   ])("after %s, the owner reaches %j, and the spare %j", async (steps, fromA, fromB) => {
     const story = await told(`a up db, b share, ${steps}`);
     expect([reachedBy(story, "a"), reachedBy(story, "b")]).toEqual([fromA, fromB]);
+  });
+
+  it("go on for a container from before the upgrade", async () => {
+    const story = await told("a up db, b share, b up db");
+    const { controller } = story.at("b").on;
+    const { sandbox } = containerOn(story, "b", "db");
+    vi.spyOn(NO_GRANDFATHERING, "predates").mockImplementation((_, createdAt) => createdAt === sandbox.createdAt);
+    onTestFinished(() => void vi.restoreAllMocks());
+    await story.cluster.finish(controller.containers.followDomainLabels());
+    expect(reachedBy(story, "b")).toBe("a/db");
   });
 
   it("aren't limited for a copy", async () => {
@@ -116,5 +132,72 @@ describe("a spare's published ports", () => {
     expect(story.diagnostics("b").map(({ code }) => code)).not.toContain("port-restricted");
     await story.tell("a move shop/db b force");
     expect(nat.plan.gates).toBeUndefined();
+  });
+});
+
+describe("a new spare", () => {
+  const needing = (list: string): Labels => ({ "com.docker.compose.depends_on": list });
+  const WORKER = { ...VOLUME, ...WITHOUT_PORTS };
+
+  async function up(story: DataStory, host: string, services: ComposeServices): Promise<void> {
+    await story.cluster.finish(story.at(host).compose.upOnly("shop", services));
+    await story.tell(`${host} lists`);
+  }
+
+  /** Starts the services on a. */
+  async function sharedWith(services: ComposeServices): Promise<DataStory> {
+    const story = await DataStory.begin("a b");
+    await up(story, "a", services);
+    await story.tell("b share");
+    return story;
+  }
+
+  it.each<[string, ComposeServices]>([
+    ["another service depends on it", { db: WORKER, app: needing("db:service_healthy:false") }],
+    ["it has a domain", { db: { ...WORKER, "weft.domain": "shop.example.com" } }],
+    ["it has a port, and needs nothing", { db: VOLUME }],
+    ["it has a port, and only waits for a job", { db: { ...VOLUME, ...needing("init:service_completed_successfully:false") } }],
+  ])("starts if %s", async (_, services) => {
+    const story = await sharedWith(services);
+    await up(story, "b", services);
+    expect(story.codes()).toContain("b second-copy");
+  });
+
+  it.each<[string, Labels]>([
+    ["without ports", WORKER],
+    ["that needs another service", { ...VOLUME, ...needing("app:service_started:false") }],
+  ])("%s is refused at each start, as the preview says", async (_, worker) => {
+    const story = await sharedWith({ app: {}, worker });
+    const mounts = [{ type: "volume", source: "results", target: "/data", readOnly: false, volumeOptions: {} }];
+    const outline = { name: "worker", labels: {}, lacksPorts: "ports" in worker, dependsOn: dependsOnOf({ labels: worker }) };
+    const services = [{ ...outline, mounts, spans: true, sharesWith: "", externalNetworks: [] }];
+    const preview = story
+      .at("b")
+      .on.controller.projects.previewData({ name: "shop", ids: [], services, otherServices: [], folder: "/srv" });
+    expect(preview.services).toMatchObject([{ name: "worker", role: "idle" }]);
+    expect(preview.explanation).toMatch(/data in \/data\..*weft\.copies: "true".*:ro/);
+    const refusal = (): Promise<unknown> =>
+      up(story, "b", { app: {}, worker }).catch((error: WeftError) => render(error.phrase, "compose"));
+    const said = await refusal();
+    expect(preview.explanation).toContain(`because ${said}.`);
+    expect(await refusal()).toBe(said);
+    expect(story.at("b").compose.runningOf("shop")).toEqual(["app"]);
+  });
+
+  it.each<[string, Labels]>([
+    ["weft.copies", { ...WORKER, "weft.copies": "true" }],
+    [":ro", { ...WITHOUT_PORTS, ...READ_ONLY }],
+  ])("works after the remedy %s", async (_, worker) => {
+    const story = await sharedWith({ app: {}, worker: WORKER });
+    await expect(up(story, "b", { worker: WORKER })).rejects.toThrow("would do nothing");
+    for (const host of ["a", "b"]) await up(story, host, { worker });
+    expect([maySend(story, "b", "worker", addressOn(story, "a", "app")), story.codes()]).toEqual([true, []]);
+  });
+
+  it("starts once `move` has made it the owner, and the former owner can still restart", async () => {
+    const story = await sharedWith({ worker: WORKER });
+    await expect(up(story, "b", { worker: WORKER })).rejects.toThrow("would do nothing");
+    await story.tell("a stop worker, a move shop/worker b, b start worker, a start worker, a reboot");
+    expect(story.alive.map((host) => story.at(host).compose.runningOf("shop"))).toEqual([["worker"], ["worker"]]);
   });
 });
