@@ -53,7 +53,7 @@ function isFirstStart({ id }: NodeRow, { key, before, after }: DoorRowChange): b
 
 function checkFirstStart({ replica }: Ledger, caller: NodeRow, key: string): void {
   const project = checked(key, () => projectIn(key));
-  if (key !== ownerKey(project) || project.length > CLAIM_LIMITS.characters)
+  if (project === "" || key !== ownerKey(project) || project.length > CLAIM_LIMITS.characters)
     throw invalidArgument(`row ${key.slice(0, 80)} isn't a project`);
   const started = [...replica.projectRows].filter(([one, row]) => one.startsWith(OWNER_PREFIX) && (row as Owners).host === caller.id);
   if (!mayDeploy(caller) && started.length >= CLAIM_LIMITS.projects)
