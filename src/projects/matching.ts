@@ -76,9 +76,11 @@ export function serviceFor<Service extends Pick<LiveService, "record" | "network
 export class Matcher {
   readonly #services: readonly LiveService[];
   readonly #kept: readonly Kept[];
+  readonly #apart: readonly string[];
 
-  constructor(services: readonly LiveService[], kept: readonly Kept[]) {
-    [this.#services, this.#kept] = [services, kept];
+  /** `apart`: the projects whose copies on this host don't get what the cluster has kept. */
+  constructor(services: readonly LiveService[], kept: readonly Kept[], apart: readonly string[]) {
+    [this.#services, this.#kept, this.#apart] = [services, kept, apart];
   }
 
   /** Earlier claims get the names that they want. `reserved`: names that no service of a Compose file gets. */
@@ -105,7 +107,8 @@ export class Matcher {
 
   /** The newest record counts. What a claim brings along only does if the cluster has kept nothing. */
   #keptFor(ask: Ask): ServiceRecord | null {
-    const found = this.#kept.filter(({ record, isShared }) => isMeant(record, ask) && (isShared || !ask.isShared || ask.isOwn));
+    const isApart = ask.isOwn && !ask.isShared && this.#apart.includes(ask.project);
+    const found = this.#kept.filter(({ record, isShared }) => isMeant(record, ask) && (isShared ? !isApart : !ask.isShared || ask.isOwn));
     const newest = found.sort((a, b) => compareText(a.since, b.since)).at(-1);
     return (ask.mayDeploy && ask.kept && !newest?.isShared ? ask.kept : newest?.record) ?? null;
   }

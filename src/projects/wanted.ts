@@ -18,7 +18,7 @@ import { shownServiceName } from "../records/projects.ts";
 import type { Id, ServiceRecord } from "../records/records.ts";
 import { whyClosedAmong } from "./access.ts";
 import { toUnguard } from "./domain-advice.ts";
-import { briefHold, GRACE_MS, guards, isSameService, type Kept, lastingHold, referenceOf } from "./holds.ts";
+import { briefHold, GRACE_MS, guards, hasDomain, isSameService, type Kept, lastingHold, referenceOf } from "./holds.ts";
 import { isMadeByLabels, type Labels, labelledDomains, PUBLISH, SERVICE_LABEL } from "./labels.ts";
 import { type Ask, giverOf, isMeant, type LiveService, Matcher } from "./matching.ts";
 import { handOverCommand, rivalHold } from "./rivals.ts";
@@ -29,6 +29,8 @@ export interface Facts {
   readonly kept: readonly Kept[];
   /** The names of the cluster's services, including those that this host doesn't have yet. */
   readonly reserved: readonly string[];
+  /** The cluster's projects whose names mean another project on this host. */
+  readonly apart: readonly string[];
   readonly nowMs: number;
 }
 
@@ -96,10 +98,10 @@ class Planner {
   }
 
   plan(): Wanted {
-    const { asks, services, kept, reserved } = this.#facts;
+    const { asks, services, kept, reserved, apart } = this.#facts;
     // Hosts that may deploy choose first, so that no other host takes a name away.
     const ordered = [...asks].sort((a, b) => Number(b.mayDeploy) - Number(a.mayDeploy) || byAge(a, b));
-    const groups = new Matcher(services, kept).groups(ordered, reserved);
+    const groups = new Matcher(services, kept, apart).groups(ordered, reserved);
     for (const { live, asks } of groups) if (live !== null) this.#asksOf.set(live, asks);
     const planned = groups.flatMap(({ name, isShared, live, kept, asks }) => this.#service(name, isShared, live, kept, asks) ?? []);
     const others = services.filter((one) => isMadeByLabels(one.record) && !this.#asksOf.has(one));
@@ -308,6 +310,18 @@ class Planner {
 
   /** Null: the service can have the domain. */
   #whyTaken(name: string, live: LiveService | null, before: ServiceRecord | null, domain: Domain, ask: Ask): string | null {
+    const { services, kept, apart } = this.#facts;
+    const reason = this.#whyHeld(name, live, before, domain, ask);
+    if (reason === null || !ask.isOwn) return reason;
+    // The usual remedies would stop or open that project, which the reader may take for this host's.
+    const holder = [...services, ...kept].find(
+      ({ record }) => record.cluster && apart.includes(record.project ?? "") && (hasDomain(record, domain) || guards(record, domain)),
+    );
+    if (holder === undefined) return reason;
+    return `${domainText(domain)} belongs to the cluster's project ${holder.record.project}, which this host isn't a part of: use another domain`;
+  }
+
+  #whyHeld(name: string, live: LiveService | null, before: ServiceRecord | null, domain: Domain, ask: Ask): string | null {
     const { services, kept, nowMs } = this.#facts;
     const routes = (other: string): string =>
       `${domainText(domain)} already routes to service ${other}: use another domain or a path, or join that service on one of its networks, with the label ${SERVICE_LABEL}=${other}`;

@@ -12,11 +12,12 @@ import { sharesDockersRange } from "../../records/docker-ranges.ts";
 import { loginsOf } from "../../records/domains.ts";
 import type { NetworkRecord, SandboxRecord, ServiceRecord } from "../../records/records.ts";
 import { policyOf } from "../../records/roles.ts";
-import { isKeptApart, isOfCluster, placementOf } from "../plan/placements.ts";
+import { isKeptApart, isOfCluster, placedProjects, placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import { keptServices, otherClaims, projectRows, projectsOf } from "../state/projects.ts";
 import { networksOf } from "./membership.ts";
+import { hasOwnCopy } from "./project-data/namesakes.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features" | "clock">;
 
@@ -99,7 +100,8 @@ export function factsOf(context: Records): Facts {
   const isLocal = (ask: Ask): boolean => !ask.isOwn && serviceFor(services, ask)?.record.cluster === false;
   const asks = [...own, ...others].filter((ask) => ask.networks.length > 0 && !isLocal(ask));
   const reserved = context.cluster?.services()?.map(({ service }) => service.name) ?? [];
-  return { asks, services, reserved, kept: keptServices(context), nowMs: Date.parse(context.clock.nowIso()) };
+  const apart = placedProjects(context).filter((project) => hasOwnCopy(context, project));
+  return { asks, services, reserved, apart, kept: keptServices(context), nowMs: Date.parse(context.clock.nowIso()) };
 }
 
 /** What the cluster gets of this host's claim. Null: nothing of it is on the cluster's networks. */

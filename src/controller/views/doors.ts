@@ -25,6 +25,7 @@ import { diagnoseService } from "./diagnosis.ts";
 import { bypassWarnings } from "./door-bypass.ts";
 import { hidesVisitors, loopbackAtDoor } from "./door-loopback.ts";
 import { refusedBy } from "./explain.ts";
+import { hasOwnCopy } from "./project-data/namesakes.ts";
 import { syntaxOf } from "./syntax.ts";
 
 type Records = Pick<ViewContext, "state" | "pending">;
@@ -37,10 +38,13 @@ export const servicesWithDomains = ({ state, pending }: Records): ServiceRecord[
 export function closedPlaces(context: ViewContext): RefusedDomain[] {
   const services = servicesWithDomains(context);
   const served = services.flatMap(({ domains = [] }) => domains);
-  const held = keptServices(context).flatMap(({ project, record }): RefusedDomain[] => {
+  const held = keptServices(context).flatMap(({ project, record, isShared }): RefusedDomain[] => {
     if (services.some((one) => isSameService(one, record))) return [];
     const service = referenceOf(project, record);
-    const reason = `it was restricted on service ${service}, which has no container: start that again, give the domain to another service, or run \`weft project rm ${shellWord(service)}\`, after which the domain above it gets its visitors`;
+    const reason =
+      isShared && hasOwnCopy(context, project)
+        ? `it was restricted on service ${service} of the cluster's project, which this host isn't a part of`
+        : `it was restricted on service ${service}, which has no container: start that again, give the domain to another service, or run \`weft project rm ${shellWord(service)}\`, after which the domain above it gets its visitors`;
     return leftRestricted(record, served).map((domain) => ({ domain, service, host: "", reason }));
   });
   const elsewhere = otherClaims(context).flatMap(({ project, claim: { awaited = [] }, mayDeploy, hostName }) =>

@@ -13,7 +13,7 @@ import { enginesOf } from "../../state/engines.ts";
 import { exclusive, LABELS_LOCK } from "../../state/locks.ts";
 import { allProjects, changeProject, changeSharing, forgetServices, keptServices, projectsOf, sharingOf } from "../../state/projects.ts";
 import { hasMembers } from "../../views/claims.ts";
-import { localNetworksOf } from "../../views/project-data/namesakes.ts";
+import { hasOwnCopy } from "../../views/project-data/namesakes.ts";
 import { allClaims, listProjects } from "../../views/projects.ts";
 import { changePolicies } from "../networks/policies.ts";
 import { removeService } from "../services/change.ts";
@@ -38,9 +38,10 @@ export function removeProject(context: Context, reference: string, force: boolea
     const names = { ...former, areShared: former.areShared && !isApart };
     if (!names.areHere && !names.areShared) refuseUnknown(context, name, service);
     const hosts = hostsWith(context, name, service, isApart);
+    const whose = isApart || placementOf(context, name).membership === "member" ? "" : "the cluster's ";
     if (hosts.length > 0 && !force)
       throw forbidden(
-        `${service === undefined ? "project" : "service"} ${reference} has containers on ${hosts.join(" and ")}: remove them first, with \`docker compose down\`. ${DOWN_CAUTION}`,
+        `${whose}${service === undefined ? "project" : "service"} ${reference} has containers on ${hosts.join(" and ")}: remove them first, with \`docker compose down\`. ${DOWN_CAUTION}`,
       );
     const kept = keptServices(context).filter(
       ({ project, record, isShared }) => project === name && isMeant(record) && isInScope(isShared),
@@ -84,12 +85,6 @@ export function removeProject(context: Context, reference: string, force: boolea
       ? []
       : [`the cluster still keeps settings of ${reference}: run \`weft project rm ${shellWord(reference)}\` on a manager too`];
   });
-}
-
-function hasOwnCopy(context: Context, name: string): boolean {
-  const { exists, membership, here } = placementOf(context, name);
-  const isRunningAlone = membership === "waiting" && (here !== null || localNetworksOf(context, name).length > 0);
-  return exists && (membership === "separate" || membership === "other" || isRunningAlone);
 }
 
 const isRememberedHere = (context: Context, name: string): boolean => !isDeepStrictEqual(sharingOf(context, name), NO_SHARING);

@@ -3,6 +3,7 @@
 import { type Phrase, say } from "../../../base/phrase.ts";
 import { newSubnetOnThisHost } from "../../../diagnostics/recreate.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
+import { hasStarted } from "../../../projects/records.ts";
 import { isProjectNetwork, PROJECT_NETWORK_LABEL } from "../../../records/network-claims.ts";
 import { shownNetworkName } from "../../../records/projects.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
@@ -34,3 +35,14 @@ export function namesakeHosts(context: PlacementContext, project: string): strin
 
 /** Reports whether the project's networks with `ipam: { driver: weft }` stay on this host. */
 export const staysHere = (context: PlacementContext, project: string): boolean => placementOf(context, project).membership !== "member";
+
+/** Reports whether the name means a project of this host here, although the cluster has one too. No advice may then touch the cluster's. */
+export function hasOwnCopy(context: PlacementContext, project: string): boolean {
+  const { exists, membership } = placementOf(context, project);
+  if (!exists || membership === "member") return false;
+  const { claims, projects } = projectsOf(context);
+  const claim = claims.get(project);
+  const hasSettings = projects.has(project) || [...context.state.services.values()].some((one) => one.project === project && !one.cluster);
+  const isHere = (claim !== undefined && hasStarted(claim)) || hasSettings || localNetworksOf(context, project).length > 0;
+  return membership !== "waiting" || isHere;
+}
