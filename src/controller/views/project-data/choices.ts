@@ -29,8 +29,9 @@ export function checkChoice(context: PlacementContext, project: string, choice: 
   const [ownId] = listedOf(context, project).flatMap(({ projectIds = [] }) => projectIds.filter(Boolean));
   if (choice !== "shared" || ownId === undefined || ownId === (placement.id ?? ownId) || isHome(placement, context.cluster!.self!.id))
     return;
+  // With the same id and no choice, its containers wouldn't start again.
   throw forbidden(
-    `${whyOther(context, project, ownId)}: to make them one, set ${ID_LABEL} to ${placement.id} in its files, run \`weft project apply\`, and share it then`,
+    say`${whyOther(context, project, ownId)}: to make them one, first run ${separate(project)}, set ${ID_LABEL} to ${placement.id!} in its files, and run ${command("weft project apply")}. Then share it`,
   );
 }
 
@@ -61,11 +62,10 @@ export function previewShare(context: PlacementContext, project: string): ShareP
     const own = listedOf(context, project).find(({ composeName }) => composeName === name);
     const role = roleHere(context, { project, composeName: name });
     if (owner === node || role === "copy" || (copies === "true" && (own?.copies ?? "true") === "true")) return [];
-    const hasRun = own?.copies !== undefined || own?.networks.length === 0;
     return {
       service: name,
       owner: context.cluster!.node(owner)?.name ?? "",
-      unusedPath: (hasRun && role !== "spare" && own?.dataPath) || "",
+      unusedPath: role === "spare" ? "" : (own?.dataPath ?? ""),
     };
   });
   const hostOnlyNetworks = sorted(localNetworksOf(context, project).map(shownNetworkName));
@@ -88,7 +88,8 @@ export function afterChoice(context: PlacementContext, project: string): Phrase[
   }
   const networks = context.cluster?.self ? localNetworksOf(context, project) : [];
   const spares = having("spare").filter(({ name }) => here!.copies.get(name)!.isRunning);
-  const stop = command(`docker compose stop ${spares.map(({ name }) => shellWord(name)).join(" ")}`);
+  const services = spares.map(({ name }) => shellWord(name)).join(" ");
+  const stop = command(`docker compose stop ${services}`);
   if (networks.length > 0) notes.push(say`to bring project ${project} to the cluster's network, ${recreateNetworks(networks)}`);
   if (spares.length > 0)
     notes.push(say`new connections use the data on ${ownerNames(context, spares)}, but open ones may not: run ${stop}. Its volumes stay`);

@@ -13,7 +13,7 @@ import { hasOlderRules } from "../../plan/older-sandboxes.ts";
 import { type PlacementContext, placedProjects, placementOf, roleHere, sharedContainers } from "../../plan/placements.ts";
 import type { ViewContext } from "../../state/context.ts";
 import { listedOf } from "../../state/projects.ts";
-import { hostName, separate, toReclaim } from "./membership-texts.ts";
+import { hostName, separate } from "./membership-texts.ts";
 
 type Records = PlacementContext & Pick<ViewContext, "grandfathering">;
 
@@ -24,6 +24,9 @@ interface Placed extends Placement {
 }
 
 const MANY = label(COPIES_LABEL, "true");
+
+/** This comes first, because a backup lacks the latest changes. */
+const TO_GET_BACK = "if that host still has the data, let it join again, start the project there, and follow its advice";
 
 const namesOf = (parts: readonly ProjectOnHost[]): string => someOf(parts.map(({ name }) => name).sort());
 
@@ -64,7 +67,7 @@ function ofSpares(context: Records): Diagnostic[] {
       return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, run ${separate(project)}`}`;
     const move = moveStep(project, name, here!.name);
     if (context.cluster?.node(entry.owner) === undefined)
-      return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`${toGetBack(context, project, name)}. To use this copy instead, check that it has the right data or restore a backup into it, and then ${move}`}`;
+      return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`${TO_GET_BACK}. To use this copy instead, check that it has the right data or restore a backup into it, and then ${move}`}`;
     if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name)))
       return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`start ${name} on ${owner}. To use this copy instead, check that it has the right data, and ${move}`}`;
     return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. ${toAnswerToo(listed)}`}`;
@@ -85,15 +88,6 @@ function toAnswerToo(spare: ListedContainer | undefined): Phrase {
   return say`It has no data here, so to use both, give it the same mounts and labels on the other host`;
 }
 
-/** This comes first, because a backup lacks the latest changes. Other hosts don't see a copy on a host-only network. */
-function toGetBack(context: PlacementContext, project: string, service: string): Phrase {
-  const candidates = placementOf(context, project).others.filter(
-    ({ membership, mayDeploy, copies }) => membership === "waiting" && mayDeploy && copies.has(service),
-  );
-  const ways = candidates.map(({ name, copies }) => toReclaim(context, project, [...copies.keys()], name));
-  return ways.find((way) => way !== null) ?? say`if that host still has the data, let it join again, and follow its warnings`;
-}
-
 const answering = ({ others }: Placed, entry: Ownership): ProjectOnHost[] =>
   others.filter((part) => part.copies.has(entry.name) && answersForOthers(entry, entry.name, part.node, part));
 
@@ -109,7 +103,7 @@ function ofDownOwner(context: PlacementContext, placed: Placed, entry: Ownership
   const restore = `start ${name} here, restore a backup into it, and then`;
   // The warning about a running spare already says this.
   if (owner !== "" && context.cluster!.node(owner) === undefined && !copy?.isRunning)
-    return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`${toGetBack(context, project, name)}. Otherwise ${restore} ${moveStep(project, name, here.name)}`}`;
+    return warn`${project}/${name} can't be reached, because its data was on a host that has left the cluster: ${remedy`${TO_GET_BACK}. Otherwise ${restore} ${moveStep(project, name, here.name)}`}`;
   // If only encrypted traffic fails, another warning names the port, and the data mustn't be moved by force.
   if (context.cluster!.distances().get(owner) !== Number.POSITIVE_INFINITY || !isDown(owner)) return undefined;
   return warn`${project}/${name} can't be reached, because its data is on host ${hostName(context, owner)}, which is down or unreachable: ${remedy`start that host. If it is gone for good, ${restore} ${moveStep(project, name, here.name, "--force ")}`}`;

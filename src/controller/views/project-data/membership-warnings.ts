@@ -1,17 +1,18 @@
 // Says where this host's project and the cluster's project of that name are apart, and where they aren't although the user may think so.
 import { shellWord } from "../../../base/shell-word.ts";
 import { someOf } from "../../../base/text.ts";
-import { command, type Diagnostic, diagnostic, remedy, say } from "../../../diagnostics/diagnostic.ts";
+import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "../../../diagnostics/diagnostic.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
 import { shownNetworkName } from "../../../records/projects.ts";
 import { isOfCluster, type PlacementContext, placedProjects, placementOf } from "../../plan/placements.ts";
 import { listedOf, sharingOf } from "../../state/projects.ts";
-import { alreadyThere, hostName, ownerNames, separate, share, toChoose, toReclaim, whyOther } from "./membership-texts.ts";
-import { localNetworksOf, recreateNetworks, spanningNetworks } from "./namesakes.ts";
+import { alreadyThere, hostName, movableHere, ownerNames, separate, share, toChoose, whyOther } from "./membership-texts.ts";
+import { localNetworks, localNetworksOf, recreateNetworks, spanningNetworks } from "./namesakes.ts";
 
 /** Warnings and notes. */
 export function membershipDiagnostics(context: PlacementContext): Diagnostic[] {
-  return placedProjects(context).flatMap((project) => {
+  const ofNetworks = localNetworks(context).map(({ project, name }) => project ?? name);
+  return sorted([...placedProjects(context), ...ofNetworks]).flatMap((project) => {
     const { membership } = placementOf(context, project);
     if (membership === "member") return ofMember(context, project) ?? [];
     return (membership === "waiting" ? ofWaiting(context, project) : ofSeparate(context, project)) ?? [];
@@ -25,7 +26,8 @@ function ofMember(context: PlacementContext, project: string): Diagnostic | unde
   if (networks.length > 0) {
     const name = shownNetworkName(networks[0]!);
     const warn = diagnostic("project-not-joined", name);
-    return warn`project ${project} is shared, but its network ${name} is from before that, and doesn't reach the other hosts: ${remedy`${recreateNetworks(networks)}`}`;
+    const what = exists ? `project ${project} is shared, but its network ${name}` : `the cluster has a network ${name}, but this host's`;
+    return warn`${what} is from before that, and doesn't reach the other hosts: ${remedy`${recreateNetworks(networks)}`}`;
   }
   const running = listedOf(context, project).filter((one) => one.isRunning && !one.networks.some((id) => isOfCluster(context, id)));
   const twins = owners.filter(({ name, owner }) => owner !== context.cluster!.self!.id && running.some((one) => one.composeName === name));
@@ -36,21 +38,18 @@ function ofMember(context: PlacementContext, project: string): Diagnostic | unde
 
 /** A network from `docker network create` has no containers of its own project, and needs no choice. */
 function ofWaiting(context: PlacementContext, project: string): Diagnostic | undefined {
-  const { here, owners } = placementOf(context, project);
-  if (here === null && localNetworksOf(context, project).length === 0) return undefined;
-  const services = sorted([...(here?.copies.keys() ?? []), ...listedOf(context, project).map(({ composeName }) => composeName)]);
-  const self = context.cluster!.self!.id;
-  const host = hostName(context, self);
+  if (placementOf(context, project).here === null && localNetworksOf(context, project).length === 0) return undefined;
   const warn = diagnostic("project-waiting", project);
   const what = `${alreadyThere(context, project)}. This host's copy keeps running with its own containers, but new ones only start on the cluster's networks once you choose`;
-  const reclaim = toReclaim(context, project, services, host);
-  if (reclaim !== null) return warn`${what}: ${remedy`${reclaim}. Otherwise ${toChoose(context, project)}`}`;
-  const move = command(`weft project move ${shellWord(project)} ${host}`);
-  const hasTwin = owners.some(({ name, owner }) => owner !== self && services.includes(name));
-  const toKeep = hasTwin
-    ? say`. If both are one project, and the right data is here, stop the other copy, and run ${move} on a manager`
-    : "";
-  return warn`${what}: ${remedy`${toChoose(context, project)}${toKeep}. These commands keep its volumes`}`;
+  return warn`${what}: ${remedy`${toChoose(context, project)}${toKeepOwnData(context, project)}. These commands keep its volumes`}`;
+}
+
+function toKeepOwnData(context: PlacementContext, project: string): Phrase {
+  const self = context.cluster!.self!.id;
+  const twins = movableHere(context, project).filter(({ owner }) => owner !== self && context.cluster!.node(owner) !== undefined);
+  if (twins.length === 0) return say``;
+  const move = command(`weft project move ${shellWord(project)} ${hostName(context, self)}`);
+  return say`. If both are one project, and the right data is here, stop the other copy, and run ${move} on a manager`;
 }
 
 function ofSeparate(context: PlacementContext, project: string): Diagnostic | undefined {

@@ -16,7 +16,7 @@ import { enginesOf } from "../../state/engines.ts";
 import { listedOf } from "../../state/projects.ts";
 import { refusalOfNewId } from "./choices.ts";
 import { whyIdle } from "./idle-spares.ts";
-import { share, whyOther, whyRefused } from "./membership-texts.ts";
+import { alreadyThere, share, toChoose, whyOther, whyRefused } from "./membership-texts.ts";
 import { localNetworksOf, namesakeHosts, recreateNetworks } from "./namesakes.ts";
 
 type Records = Pick<ViewContext, "state" | "cluster" | "features">;
@@ -136,14 +136,20 @@ function outcomeOf(
     containers: { running, listed: [...staying, ...planned], isOfCluster: spans, before: now.containers?.before },
   });
   const { membership } = placement;
-  if (membership === "waiting") return refused(whyRefused(context, project));
+  // A new id changes the network's labels, so Compose creates it again.
+  const local = id === now.sharing.id && now.containers === null ? localNetworksOf(context, project) : [];
+  if (membership === "waiting") {
+    if (local.length === 0) return refused(whyRefused(context, project));
+    return {
+      membership,
+      explanation: say`It would stay on this host, because ${alreadyThere(context, project)}: ${toChoose(context, project)}.`,
+    };
+  }
   if (membership === "other") return { membership, explanation: say`It would stay on this host: ${whyOther(context, project, id)}.` };
   if (membership === "separate") {
     const toShare = say`To use the cluster's data instead, run ${share(project)}`;
     return { membership, explanation: say`You have separated it, so it only uses this host's containers. ${toShare}.` };
   }
-  // A new id changes the network's labels, so Compose creates it again.
-  const local = id === now.sharing.id && now.containers === null ? localNetworksOf(context, project) : [];
   if (local.length > 0) {
     const explanation = say`Its network is still only on this host. To join the cluster's, ${recreateNetworks(local)}.`;
     return { membership: "local", explanation };
