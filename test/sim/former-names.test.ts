@@ -73,6 +73,7 @@ it("keeps a project's names through `down` on all hosts, until a manager removes
   await run(first.down("shop"));
   const late = await cluster.joinWorker();
   const second = new SimCompose(late);
+  await run(late.controller.projects.choose("shop", "shared"));
   await run(second.up("shop", { web: {} }, SPANNING));
   await create(late, "app", second.containersOf("shop")[0]!.network);
   await expectOnlyNasOutside(late);

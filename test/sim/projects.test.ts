@@ -62,6 +62,7 @@ class Story {
   async begin(): Promise<void> {
     for (const number of [1, 2, 3]) {
       const on = await this.#boot(new SimHost(this.cluster.world, number));
+      await this.cluster.finish(on.controller.projects.choose("shop", "shared"));
       this.servers.push({ on, compose: new SimCompose(on), mayDeploy: number < 3, isProtected: false });
     }
   }

@@ -7,7 +7,7 @@ import { domainText } from "../../../src/net/domain.ts";
 import { bareAddress } from "../../../src/net/text.ts";
 import { labelledOrMistake } from "../../../src/projects/access.ts";
 import type { ListedContainer } from "../../../src/projects/claim.ts";
-import { copiesAskedBy, wantsService } from "../../../src/projects/labels.ts";
+import { copiesAskedBy, isOneOff, wantsService } from "../../../src/projects/labels.ts";
 import { dependsOnOf } from "../../../src/records/projects.ts";
 import type { Bench } from "../fakes/controller.ts";
 
@@ -258,7 +258,7 @@ export class SimCompose {
   /** Sends Docker's list of containers. */
   list(): void {
     this.#isListed = true;
-    this.bench.controller.projects.noteListed(this.#containers.map(listed));
+    this.bench.controller.projects.noteListed(this.#containers.filter((one) => !isOneOff(one)).map(listed));
   }
 
   #of(project: string, service?: string): Container[] {

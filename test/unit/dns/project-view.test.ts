@@ -27,7 +27,11 @@ async function start(...request: Parameters<typeof startContainer>): Promise<Con
 beforeEach(async () => {
   cluster = await ControlledCluster.of(2);
   [a, b] = cluster.hosts as [ControlledHost, ControlledHost];
+  // A stalled disk would outlast `settle`.
+  for (const { host } of [a, b]) host.store.stalls = 0;
   for (const name of ["shared", "back"]) await cluster.finish(a.controller.networks.create({ name, driver: "overlay" }));
+  for (const { controller } of [a, b])
+    for (const project of ["shop", "blog"]) await cluster.finish(controller.projects.choose(project, "shared"));
   await cluster.settle();
   const records = a.controller.nameRecords;
   const hostConf = { current: { servers: [], search: [], options: [] }, serversFor: () => ({ addresses: [] }) };

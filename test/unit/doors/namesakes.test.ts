@@ -11,14 +11,14 @@ function servedBy(story: DataStory, host: string, isShared: boolean): string[] {
 
 it("gives a manager's own visitors its separate project, and other hosts' visitors the cluster's", async () => {
   const story = await DataStory.begin("a b");
-  await story.tell("a bridge db app:site, b up db app:site, a recreate, a waits");
+  await story.tell("a bridge db app:site, b up db app:site, a separate, a recreate, a waits");
   expect([servedBy(story, "a", false), servedBy(story, "a", true)]).toEqual([["shop.example.com own"], ["shop.example.com cluster"]]);
 });
 
-it("keeps the site of a server that has joined without the permission to deploy, until it may", async () => {
+it("keeps the site of a separate server that has joined without the permission to deploy", async () => {
   const story = await DataStory.begin("a");
-  await story.tell("l up db app:site, l join, l down, l up db app:site");
+  await story.tell("l up db app:site, l join, l separate, l down, l up db app:site");
   expect([servedBy(story, "l", false), story.codes()]).toEqual([["shop.example.com own"], []]);
-  await story.tell("a permit l on, l recreate");
+  await story.tell("a permit l on, l share, l recreate");
   expect([servedBy(story, "l", false), story.databases(), story.codes()]).toEqual([["shop.example.com cluster"], "l>l", []]);
 });

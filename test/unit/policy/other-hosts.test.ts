@@ -17,6 +17,7 @@ beforeEach(async () => {
   cluster = await ControlledCluster.of(2);
   [a, b] = cluster.hosts as [ControlledHost, ControlledHost];
   await cluster.finish(a.controller.networks.create({ name: "shared", driver: "overlay" }));
+  await cluster.finish(b.controller.projects.choose("shop", "shared"));
   await cluster.settle();
   await start(a, "shop/web");
 });

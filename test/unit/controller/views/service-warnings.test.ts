@@ -183,6 +183,7 @@ describe("in a cluster", () => {
     const { manager, worker, done, warnings } = await twoHosts();
     const project = { db: {}, web: { "weft.domain": "shop.example.com" } };
     await done(new SimCompose(manager).up("shop", project, { external: "apps" }));
+    await done(worker.controller.projects.choose("shop", "shared"));
     await done(new SimCompose(worker).up("shop", { db: {} }, { external: "apps" }));
     for (const name of ["b", "a"]) await done(worker.controller.sandboxes.create({ name, service: "shop-web" }));
     const withheld = (await warnings("shop-web")()).filter(({ code }) => code === "deploy-withheld");

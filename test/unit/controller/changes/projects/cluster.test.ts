@@ -46,6 +46,7 @@ beforeEach(async () => {
   [manager, b, c] = [cluster.hosts[0]!, await cluster.joinWorker(), await cluster.joinWorker()];
   composes = new Map(cluster.hosts.map((host) => [host, new SimCompose(host)]));
   await done(manager.controller.networks.create({ name: "apps", driver: "overlay" }));
+  for (const { controller } of cluster.hosts) await done(controller.projects.choose("shop", "shared"));
 });
 
 describe("a worker without deploy", () => {
@@ -104,7 +105,7 @@ describe("a project on workers with deploy", () => {
     expect(c!.controller.projects.list()).toMatchObject([{ name: "shop", hosts: [b!.host.name], services: ["db", "web"] }]);
     await done(manager!.host.cluster!.removeNode(b!.host.nodeId, true));
     await pass(6);
-    expect([await services(), c!.controller.projects.list()]).toEqual([[], []]);
+    expect([await services(), c!.controller.projects.list()]).toMatchObject([[], [{ state: "dormant", hosts: [], services: [] }]]);
   });
 
   it("returns on another host with its password, long after `down`", async () => {
@@ -112,8 +113,9 @@ describe("a project on workers with deploy", () => {
     await down(b);
     await pass(6);
     expect(await services()).toEqual([]);
+    expect(await done(c!.controller.projects.remove("shop", false))).toEqual([expect.stringContaining("on a manager too")]);
     await expect(done(c!.controller.projects.remove("shop", false))).rejects.toThrow("can't be removed here");
-    expect(await done(b!.controller.projects.remove("shop", false))).toEqual([expect.stringContaining("on a manager too")]);
+    await done(c!.controller.projects.choose("shop", "shared"));
     await up(c, site(SHOP));
     expect([await services(), (await c!.controller.services.inspect("shop-web")).service.passwords]).toEqual([
       [`shop-web: ${SHOP} > 1`],
@@ -121,15 +123,9 @@ describe("a project on workers with deploy", () => {
     ]);
   });
 
-  it("takes a replica, but refuses a staging copy with its database, however often it tries", async () => {
-    for (const _ of [1, 2])
-      await expect(up(c, site("staging.example.com"))).rejects.toThrow(
-        `project shop serves ${SHOP} on ${b!.host.name}, but this copy asks for staging.example.com: give it another name`,
-      );
-    expect(c!.controller.sandboxes.list()).toEqual([]);
-    await down(b);
-    await expect(up(c, site("staging.example.com"))).rejects.toThrow("is down, but keeps");
-    await up(b, site(SHOP));
+  it("takes a replica, but gives no visitors to a copy with another domain", async () => {
+    await up(c, site("staging.example.com"));
+    expect([await services(), warnings(c)]).toEqual([[`shop-web: ${SHOP} > 1`], expect.stringContaining("`weft project separate shop`")]);
     await up(c, site(SHOP));
     expect([await services(), warnings(b), warnings(c)]).toEqual([[`shop-web: ${SHOP} > 2`], "", ""]);
   });
