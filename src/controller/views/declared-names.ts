@@ -1,5 +1,6 @@
 // The names of a Compose project's services. In its containers, DNS leads them to that project or nowhere (src/dns/project-view.ts).
 import { composeNamesOf, dependenciesOf } from "../../records/projects.ts";
+import { placementOf } from "../plan/placements.ts";
 import type { ViewContext } from "../state/context.ts";
 import { otherClaims, projectsOf } from "../state/projects.ts";
 
@@ -20,5 +21,7 @@ export function declaredNames(context: Pick<ViewContext, "state" | "cluster" | "
   const { names = [], otherNames = [] } = projectsOf(context).claims.get(project) ?? {};
   const own = [...state.sandboxes.values()].filter((one) => composeNamesOf(one)?.project === project);
   const needed = own.flatMap((one) => [...dependenciesOf(one), ...(one.composeOutline?.neighbours ?? [])]);
-  return new Set([...running, ...claims, ...names, ...otherNames, ...needed].map((name) => name.toLowerCase()));
+  // While its owner is down, no claim has a service with data.
+  const owned = placementOf(context, project).owners.map(({ name }) => name);
+  return new Set([...running, ...claims, ...owned, ...names, ...otherNames, ...needed].map((name) => name.toLowerCase()));
 }

@@ -57,7 +57,8 @@ export function removeProject(context: Context, reference: string, force: boolea
     const row = hosts.length > 0 || isApart ? undefined : cluster?.projectRows?.owners().get(name);
     const staying = row?.services.filter((one) => service !== undefined && one.name !== service) ?? [];
     const forgetsOwners = row !== undefined && (service === undefined || staying.length < row.services.length);
-    const isRemembered = service === undefined && hosts.length === 0 && isRememberedHere(context, name);
+    // A separate host stays so. Otherwise the same command would remove the cluster's project the next time.
+    const isRemembered = service === undefined && hosts.length === 0 && !isApart && isRememberedHere(context, name);
     const isRememberedByEngine = service === undefined && enginesOf(context).plugins.some((one) => one.remembersProject?.(name));
     const whyNoManager = cluster?.whyNoManager() ?? null;
     const parts = [

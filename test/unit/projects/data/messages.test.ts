@@ -233,10 +233,17 @@ describe("on a host with a copy of its own", () => {
     });
   });
 
-  it("`weft project rm` also forgets the choice, and then says whose containers it names", async () => {
-    const story = await told("a up db app, b separate, b up db app, b down, b forget");
+  it("`weft project rm` keeps the choice, so repeating it never reaches the cluster's project", async () => {
+    const story = await told("b up db app, b down, a separate, a up db app, a down, a forget, a forget, a up db app, b up app");
+    expect(story.databases()).toBe("a>a b>");
+    expect(ownerOf(story)).toBe("b");
+    await story.tell("a down, b down, a share, a forget");
+    expect(ownerOf(story)).toBeUndefined();
+  });
+
+  it("`weft project rm` says whose containers it names on a host without a copy", async () => {
+    const story = await told("a up db app");
     await expect(story.tell("b forget")).rejects.toThrow("the cluster's project shop has containers on host a");
-    await expect(story.tell("b up db app")).rejects.toThrow(SEPARATE);
   });
 
   it("its site gets none of the settings that the cluster keeps", async () => {
