@@ -48,8 +48,8 @@ export const projectHandlers = ({ projects }: Controller, { nodeName }: { readon
     await conversionsOf(projects).keepRules(request);
     return {};
   },
-  async CheckMasquerade({ project, network, forCluster }) {
-    const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster);
+  async CheckMasquerade({ project, network, forCluster, shared }) {
+    const obstacle = await conversionsOf(projects).masqueradeObstacle({ project, composeName: network }, forCluster, shared);
     return { obstacle: obstacle ?? "" };
   },
   async CheckFirewall(request) {

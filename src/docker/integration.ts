@@ -347,7 +347,7 @@ export class Integration {
           setConversion(records, project, conversion, keepsClosed).then(() => this.#closures.review()),
         keepRules: (replacement) => noteReplacement(records, replacement),
         isClosed: (project) => this.#closures.hasProject(project),
-        masqueradeObstacle: (names, isForCluster) => masqueradeObstacle({ ...context, networks: this.networks }, names, isForCluster),
+        masqueradeObstacle: (...question) => masqueradeObstacle({ ...context, networks: this.networks }, ...question),
         firewallRules: (question) => firewallRules(context, context.firewalls, question),
         closingPorts: (question) => closingPorts(context, context.firewalls, question),
       },

@@ -112,7 +112,7 @@ export interface Conversions {
   /** Reports whether Weft closes or stops one of the project's containers for its allowlist. */
   isClosed(project: string): boolean;
   /** Why the network can't be recreated with `weft.ports.masquerade`, to follow "because". Null: it can. */
-  masqueradeObstacle(names: ComposeNames, isForCluster: boolean): Promise<string | null>;
+  masqueradeObstacle(names: ComposeNames, isForCluster: boolean, isShared?: boolean): Promise<string | null>;
   firewallRules(question: FirewallQuestion): Promise<FirewallRules>;
   closingPorts(question: PortsQuestion): Promise<ClosingPorts[]>;
 }

@@ -22,10 +22,10 @@ export function driverMasqueradeObstacle(context: ViewContext, name: string): st
   return options === null ? `${name} networks can't have it` : null;
 }
 
-/** For a network with `ipam: { driver: weft }`. */
-export function claimMasqueradeObstacle(context: ViewContext, { project, composeName }: ComposeNames): string | null {
+/** For a network with `ipam: { driver: weft }`. `isShared`: its project is about to be shared. */
+export function claimMasqueradeObstacle(context: ViewContext, { project, composeName }: ComposeNames, isShared = false): string | null {
   const { cluster } = context;
-  if (!cluster?.self || staysHere(context, project)) return null;
+  if (!cluster?.self || (!isShared && staysHere(context, project))) return null;
   const networks = cluster.networks();
   if (networks === null) throw unavailable("this host doesn't know the cluster's networks at the moment: see `weft cluster status`");
   const existing = networks.find((one) => one.name === composeName && isProjectNetwork(one));

@@ -15,7 +15,12 @@ export interface MasqueradeContext {
 }
 
 /** Returns why it couldn't, to follow "because", and null if it could. `isForCluster`: it gets `ipam: { driver: weft }`. */
-export async function masqueradeObstacle(context: MasqueradeContext, names: ComposeNames, isForCluster: boolean): Promise<string | null> {
+export async function masqueradeObstacle(
+  context: MasqueradeContext,
+  names: ComposeNames,
+  isForCluster: boolean,
+  isShared = false,
+): Promise<string | null> {
   const { host, docker, networks } = context;
   const present = await docker.network(encodeURIComponent(names.composeName)).catch(({ message }: Error) => {
     throw forbidden(`cannot ask Docker for network ${names.composeName} (${message}): start Docker`);
@@ -23,6 +28,6 @@ export async function masqueradeObstacle(context: MasqueradeContext, names: Comp
   const options = readNetworkOptions({ [GENERIC]: present?.Options ?? {} });
   const { projects } = host;
   if (options.existing !== undefined) return projects.masqueradeObstacleOf(findNetwork(host, options.existing));
-  if (isForCluster) return projects.claimMasqueradeObstacle(names);
+  if (isForCluster) return projects.claimMasqueradeObstacle(names, isShared);
   return projects.driverMasqueradeObstacle(networks.driverFor(names.composeName, options));
 }

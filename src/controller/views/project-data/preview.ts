@@ -6,9 +6,10 @@ import type { ListedContainer } from "../../../projects/claim.ts";
 import { sorted } from "../../../projects/data/hosts.ts";
 import { wouldIdle } from "../../../projects/data/idle-spares.ts";
 import { idOrMistake } from "../../../projects/data/ids.ts";
-import { type Membership, withOwnId } from "../../../projects/data/membership.ts";
+import { asMember, type Membership, withOwnId } from "../../../projects/data/membership.ts";
 import type { DataFound, PlannedService } from "../../../projects/data/mounts.ts";
 import { type Placement, placementFrom } from "../../../projects/data/placement.ts";
+import type { Sharing } from "../../../projects/data-records.ts";
 import { copiesAskedBy, DOMAIN_LABEL } from "../../../projects/labels.ts";
 import { isOfCluster, placementFacts, placementOf } from "../../plan/placements.ts";
 import type { ViewContext } from "../../state/context.ts";
@@ -28,6 +29,7 @@ export interface PreviewRequest {
   readonly services: readonly PlannedService[];
   readonly otherServices: readonly PlannedService[];
   readonly folder: string;
+  readonly shared?: boolean;
 }
 
 export interface ServicePreview {
@@ -55,7 +57,8 @@ interface Outcome {
 /** In place of the id of the project's network in the cluster. */
 const PLANNED_NETWORK = "planned";
 
-export function previewData(context: Records, { name: project, ids, services, otherServices, folder }: PreviewRequest): DataPreview {
+export function previewData(context: Records, request: PreviewRequest): DataPreview {
+  const { name: project, ids, services, otherServices, folder } = request;
   const id = idOrMistake(project, ids);
   if (id instanceof WeftError) throw id;
   const data = enginesOf(context)
@@ -64,10 +67,11 @@ export function previewData(context: Records, { name: project, ids, services, ot
   if (data === undefined) throw forbidden("this daemon doesn't follow Docker: set docker.plugin to /run/docker/plugins/weft.sock");
   const present = placementOf(context, project);
   const planned = services.map((one) => plannedContainer(context, project, one, data.get(one.name)));
-  const { membership, explanation, placement } = outcomeOf(context, project, id, planned, services);
+  const { membership, explanation, placement } = outcomeOf(context, request, id, planned);
   const names = sorted([...services.map(({ name }) => name), ...(placement?.owners.map(({ name }) => name) ?? [])]);
   const idle = services.flatMap((one) => {
-    const isNewSpare = placement?.here?.copies.get(one.name)?.role === "spare" && !present.here?.copies.get(one.name)?.isRunning;
+    const isNew = request.shared || !present.here?.copies.get(one.name)?.isRunning;
+    const isNewSpare = isNew && placement?.here?.copies.get(one.name)?.role === "spare";
     return isNewSpare && wouldIdle(one, [...services, ...otherServices]) ? one.name : [];
   });
   const refusals = idle.map((name) => say`A start would fail, because ${whyIdle(context, placement!, name, data.get(name)?.paths[0])}.`);
@@ -115,10 +119,9 @@ function plannedContainer(context: Records, project: string, service: PlannedSer
 /** Takes the steps of a start: the claim for the network, the admission of the first container, and the roles. */
 function outcomeOf(
   context: Records,
-  project: string,
+  { name: project, services, shared = false }: PreviewRequest,
   id: string | undefined,
   planned: readonly ListedContainer[],
-  services: readonly PlannedService[],
 ): Outcome {
   const now = placementFacts(context, project);
   if (now === null) return { membership: "local", explanation: say`This host isn't in a cluster, so all its data stays here.` };
@@ -132,12 +135,12 @@ function outcomeOf(
   const running = new Map([...starting.map(({ name, labels }) => [name, labels] as const), ...(now.containers?.running ?? [])]);
   const placement = placementFrom({
     ...now,
-    sharing: withOwnId(now.sharing, id, placementOf(context, project)),
+    sharing: withOwnId(shared ? afterShare(context, project, now.sharing) : now.sharing, id, placementOf(context, project)),
     containers: { running, listed: [...staying, ...planned], isOfCluster: spans, before: now.containers?.before },
   });
   const { membership } = placement;
   // A new id changes the network's labels, so Compose creates it again.
-  const local = id === now.sharing.id && now.containers === null ? localNetworksOf(context, project) : [];
+  const local = !shared && id === now.sharing.id && now.containers === null ? localNetworksOf(context, project) : [];
   if (membership === "waiting") {
     if (local.length === 0) return refused(whyRefused(context, project));
     return {
@@ -157,6 +160,12 @@ function outcomeOf(
   const hosts = someOf(namesakeHosts(context, project));
   const what = hosts === "" ? "No other host runs it yet" : `It is one project with the copy on ${hosts}`;
   return { membership, placement, explanation: say`${what}. Only \`weft project move\` changes an owner.` };
+}
+
+/** If the project has an id, this host's earlier one doesn't count, so that files with another one are still another project. */
+function afterShare(context: Records, project: string, sharing: Sharing): Sharing {
+  const { host, id } = placementOf(context, project);
+  return asMember({ ...sharing, ...(id !== undefined && { id }) }, context.cluster?.self?.id, host);
 }
 
 const refused = (why: Phrase): Outcome => ({
