@@ -5,7 +5,7 @@ import type { Project__Output } from "../api/generated/weft/v1/Project.ts";
 import { forbidden, notFound } from "../base/errors.ts";
 import { someOf } from "../base/text.ts";
 import { addCommand, addGroup } from "./command.ts";
-import { registerApply, registerConvert } from "./converting/command.ts";
+import { registerApply, registerConvert, registerShare } from "./converting/command.ts";
 import { registerData } from "./project-data/command.ts";
 import type { CliRun } from "./session.ts";
 
@@ -83,22 +83,17 @@ export function register(program: Command, host: CliRun): void {
       for (const warning of moved.warnings) session.report(`warning: ${warning}`);
     },
   }).option("-f, --force", "also while it runs on its owner, or if that host is gone");
-  const choices = [
-    ["share", "Share", "shared", "Make this host's project a part of the cluster's project with its name, and use that one's data"],
-    ["separate", "Separate", "separate", "Keep this host's project and its data apart from the cluster's project with its name"],
-  ] as const;
-  for (const [verb, call, Sharing, summary] of choices) {
-    addCommand(project, host, {
-      usage: `${verb} <project>`,
-      summary,
-      examples: [`weft project ${verb} shop`],
-      async run(session, [name]) {
-        const { warnings } = await session.client.call("project", call, { name: name! });
-        session.printObject({ Project: name, Sharing }, () => `Project ${name} is ${Sharing} on this host.\n`);
-        for (const warning of warnings) session.report(`warning: ${warning}`);
-      },
-    });
-  }
+  registerShare(project, host);
+  addCommand(project, host, {
+    usage: "separate <project>",
+    summary: "Keep this host's project and its data apart from the cluster's project with its name",
+    examples: ["weft project separate shop"],
+    async run(session, [name]) {
+      const { warnings } = await session.client.call("project", "Separate", { name: name! });
+      session.printObject({ Project: name, Sharing: "separate" }, () => `Project ${name} is separate on this host.\n`);
+      session.reportWarnings(warnings);
+    },
+  });
   addCommand(project, host, {
     usage: "stop <project>",
     summary: "Keep clients from waking a project's sleeping containers on this host, until Docker starts them",

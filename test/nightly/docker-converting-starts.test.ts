@@ -3,7 +3,8 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { commandsIn, expectRefused, inTerminal, type StockProject, useProjects } from "../support/converting/projects.ts";
+import { commandsIn, expectRefused, type StockProject, useProjects } from "../support/converting/projects.ts";
+import { inTerminal } from "../support/converting/terminal.ts";
 import { expectRemedy, fromStatus, type Shown } from "../support/diagnostics.ts";
 
 const CONVERT = "weft project convert --yes";

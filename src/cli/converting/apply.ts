@@ -11,13 +11,15 @@ import { check, type Fault } from "./check.ts";
 import { newProblems, problems, refusals } from "./daemon.ts";
 import { servicesOf, writePlan } from "./plan.ts";
 import { type Patience, patiently } from "./questions.ts";
-import { type Conversion, keepRules, recordConversion } from "./record.ts";
+import { type Conversion, keepRules, recordConversion, storeChoice } from "./record.ts";
 import { HOOK_FAILURE, type Job, recreate, start, startGuests, stoppedWarnings } from "./recreate.ts";
+import { spans } from "./scope.ts";
 import { subnetChanges } from "./subnets.ts";
 
 const LOG_LINES = 8;
 const STILL_WAITING =
   "Its files still have the new settings. Correct them and run this command again, or take them out: a deploy would now apply them unchecked.";
+const SEPARATE_AGAIN = "This host uses its own data again. It is separate from the cluster's project until you run this command again.";
 
 /** Going back removes the container with its log. */
 async function described({ text, container }: Fault, env: Environment): Promise<string[]> {
@@ -46,6 +48,11 @@ async function recreateAndRecord(session: CliSession, job: Job, interrupted?: Ab
   const known = plan.from.conversion ?? (side === "from" ? plan.to.conversion : null);
   if (known !== null) await record({ ...known, networks: [] });
   await keepRules(session, replacementOf(job)).catch(tolerated);
+  if (plan.choice !== undefined) {
+    // While the host is shared, its previous networks would also join the cluster's.
+    const stored = storeChoice(session, name, side === "to" ? plan.choice : "separate");
+    await (plan.networks.some(({ from }) => spans(from)) ? stored : stored.catch(tolerated));
+  }
   await recreate(job, interrupted);
   await record(plan[side].conversion);
 }
@@ -113,9 +120,10 @@ export async function apply(session: CliSession, job: Job, path: string, patienc
       rmSync(path);
       what.push(...(await stoppedWarnings(job)).map((one) => `  warning: ${one}`));
       if (plan.from.previous !== null) what.push(STILL_WAITING);
+      if (plan.choice === "shared") what.push(SEPARATE_AGAIN);
       throw forbidden([`project ${name} is back in its previous state, and works. What had failed:`, ...what].join("\n"));
     }
-    const choice = plan.goal === "files" ? "" : ": with --undo for Docker's bridge, or without it for Weft";
+    const choice = plan.goal === "files" || plan.choice === "shared" ? "" : ": with --undo for Docker's bridge, or without it for Weft";
     const again = `Fix the cause. Then run this command again${choice}.`;
     const lines = [
       `project ${name} has failed:`,

@@ -4,19 +4,17 @@ import { basename, resolve } from "node:path";
 import { givesNetAdmin } from "../../net/capabilities.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import type { Resolved } from "../compose/compose.ts";
-import { driversOf, escaped, isWeftKey, networksIn } from "../compose/config.ts";
-import { type Container, networksOf, serviceOf } from "../compose/docker.ts";
+import { escaped, isWeftKey, networksIn } from "../compose/config.ts";
+import { type Container, networksOf } from "../compose/docker.ts";
 import { needsLastFile } from "../compose/drafts.ts";
 import type { Setting } from "../compose/editing/set.ts";
 import { defaultFiles } from "../compose/files.ts";
 import { scheduledJobs } from "../compose/profiles.ts";
 import { othersUsing } from "../compose/project.ts";
-import { type Target, type Targets, targetAt, targetsOf, whyNoOverride } from "../compose/targets.ts";
+import { type Targets, targetAt, targetsOf, whyNoOverride } from "../compose/targets.ts";
 import { type Change, draftChange, NoConsent } from "./drivers/drafting.ts";
 import { presentEdits, valueInFile } from "./drivers/edits.ts";
-import { COPIES, downgradeSetting, idSetting, MASQUERADE, masqueradeSetting, ownerSetting } from "./drivers/settings.ts";
-import type { Identity } from "./identity.ts";
-import { impliesCopies, ownerSettings } from "./owners.ts";
+import { idSetting, MASQUERADE, masqueradeSetting } from "./drivers/settings.ts";
 import { mayEditTracked } from "./questions.ts";
 import { refusal } from "./refusal.ts";
 import type { Request } from "./request.ts";
@@ -26,14 +24,6 @@ import { commandFor } from "./wish.ts";
 export interface FileChange extends Change {
   /** Why networks can't have `weft.ports.masquerade`, by their keys. */
   readonly obstacles: ReadonlyMap<string, string>;
-  /** The services that lose the `weft.copies` from converting, because it hides the user's own. */
-  readonly unowned: readonly string[];
-}
-
-/** What is known before the files' change. */
-interface Decided extends Pick<FileChange, "unowned"> {
-  readonly scope: Scope;
-  readonly identity: Identity;
 }
 
 /** A converted network is on the bridge again, although the override still has its driver. */
@@ -67,39 +57,18 @@ function hasVpn({ name }: NetworkChange, containers: readonly Container[]): bool
   });
 }
 
-/** What an update has taken out of the files, although networks that stay and their containers have it. */
-function replacedSettings({ project, wish }: Request, { config }: Resolved, { networks }: Scope): Setting[] {
-  return networks.flatMap(({ id, key, name, to, isKept }) => {
+/** What an update has taken out of the files, although networks that stay have it. */
+function replacedSettings({ project }: Request, { networks }: Scope): Setting[] {
+  return networks.flatMap(({ id, key, to, isKept }) => {
     if (!isKept || to.driver !== "weft") return [];
     const live = project.networks.find(({ Id }) => Id === id);
     const liveId = live?.Labels?.[ID_LABEL] ?? "";
-    const labelOf = (service: string): Setting =>
-      liveId !== "" && impliesCopies(config.services[service]!) ? downgradeSetting(service) : ownerSetting(service);
     const options = Object.entries(live?.Options ?? {}).filter(([option]) => isWeftKey(option));
-    const owners = project.containers.filter((one) => networksOf(one).includes(name) && one.Config.Labels?.[COPIES] === "false");
     return [
       ...options.map(([option, value]): Setting => [["networks", key, "driver_opts", option], escaped(value)]),
-      ...[...new Set(owners.map(serviceOf))].filter((service) => service in config.services).map(labelOf),
-      // --cluster writes the id anyway.
-      ...(liveId !== "" && wish.goal !== "cluster" ? [idSetting(key, liveId)] : []),
+      ...(liveId === "" ? [] : [idSetting(key, liveId)]),
     ];
   });
-}
-
-/** What --cluster writes besides the drivers. */
-function clusterSettings({ wish, facts }: Request, { config }: Resolved, { scope, identity }: Decided): Setting[] {
-  if (wish.goal !== "cluster") return [];
-  const ids = identity.id === "" ? [] : scope.networks.filter(({ to }) => spans(to)).map(({ key }) => idSetting(key, identity.id));
-  const recreated = scope.networks.filter(({ isKept }) => !isKept).map(({ key }) => key);
-  return [...ids, ...ownerSettings(config, identity, facts.withData, recreated)];
-}
-
-/** If the files have all drivers already, the id belongs beside them. */
-function besideDrivers(choices: readonly Target[], { config }: Resolved, { networks }: Scope): readonly Target[] {
-  if (!networks.every(({ key, from, to }) => spans(from) && spans(to) && spans(driversOf(networksIn(config).get(key))))) return choices;
-  const hasDrivers = ({ path }: Target): boolean =>
-    networks.every(({ key }) => valueInFile(path, ["networks", key, "ipam", "driver"]) === "weft");
-  return [...choices.filter(hasDrivers), ...choices.filter((one) => !hasDrivers(one))];
 }
 
 function consentRefusal({ project, wish }: Request, { compose }: Resolved, targets: Targets): Error {
@@ -119,13 +88,12 @@ function consentRefusal({ project, wish }: Request, { compose }: Resolved, targe
 export async function fileChange(
   request: Request,
   resolved: Resolved,
-  decided: Decided,
+  scope: Scope,
   refused: (error: unknown) => never,
 ): Promise<FileChange> {
   const { facts, ask } = request;
   const { config, compose } = resolved;
-  const { scope, unowned } = decided;
-  // A network that only gets its id keeps its options.
+  // A network that has both drivers already keeps its options.
   const moved = scope.networks.filter(({ from, isKept }) => !isKept && !spans(from));
   const toWeft = moved.filter(({ key, to }) => to.driver === "weft" && !networksIn(config).get(key)?.internal);
   const obstacles = new Map<string, string>();
@@ -139,18 +107,13 @@ export async function fileChange(
   const targets = await targetsFor(request, resolved, scope).catch(refused);
   const change = await draftChange({
     resolved,
-    targets: besideDrivers(targets.choices, resolved, scope),
+    targets: targets.choices,
     wanted: new Map(scope.networks.map((one) => [one.key, one.to])),
-    settings: [
-      ...replacedSettings(request, resolved, scope),
-      ...withVpn.map(({ key }) => masqueradeSetting(key)),
-      ...clusterSettings(request, resolved, decided),
-    ],
+    settings: [...replacedSettings(request, scope), ...withVpn.map(({ key }) => masqueradeSetting(key))],
     optional: masqueraded.filter((one) => !withVpn.includes(one)).map(({ key }) => masqueradeSetting(key)),
     unmasqueraded: [...obstacles.keys()],
-    unowned,
     edits: presentEdits(facts.conversion?.edits, compose.invocation.files),
     mayEdit: async (target) => ask !== null && (await mayEditTracked(ask, target, whyNoOverride(targets))),
   }).catch((error) => (error instanceof NoConsent ? Promise.reject(consentRefusal(request, resolved, targets)) : refused(error)));
-  return { ...change, obstacles, unowned };
+  return { ...change, obstacles };
 }

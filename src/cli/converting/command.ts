@@ -1,4 +1,4 @@
-// weft project convert and apply: recreate a running Compose project's networks with other settings. docs/converting.md describes them.
+// weft project convert, apply and share: recreate a running Compose project's networks with other settings. See docs/converting.md.
 import type { Command } from "commander";
 import { tryDurationMs } from "../../base/durations.ts";
 import { unavailable } from "../../base/errors.ts";
@@ -17,18 +17,33 @@ interface CommonOptions {
 const TIMEOUT = "2m";
 const TIMEOUT_MAX_MS = 86_400_000;
 
-async function carryOut(session: CliSession, project: string | undefined, wish: Wish, options: CommonOptions): Promise<void> {
-  const { dryRun, yes, file = [], timeout = TIMEOUT } = options;
+function timeoutOf({ timeout = TIMEOUT }: CommonOptions): number {
   const timeoutMs = tryDurationMs(timeout);
   if (timeoutMs === null || timeoutMs < 10_000 || timeoutMs > TIMEOUT_MAX_MS)
     throw new UsageError(`invalid --timeout "${timeout}": write a duration from 10s to 24h, such as 10m`);
+  return timeoutMs;
+}
+
+async function carryOut(session: CliSession, project: string | undefined, wish: Wish, options: CommonOptions): Promise<void> {
+  const { dryRun, yes, file = [] } = options;
+  const timeoutMs = timeoutOf(options);
   const mustAsk = !yes && !dryRun;
   if (mustAsk && (session.format !== "table" || session.quiet))
     throw new UsageError("with --format or -q, Weft can't ask for confirmation: add --yes or --dry-run");
   if (process.platform !== "linux") throw unavailable("only a Linux host's projects can be converted: log in there, and run this command");
   // It has large libraries.
   const { convert } = await import("./convert.ts");
-  await convert(session, { ...wish, project, files: file, mustAsk, isDryRun: dryRun === true, timeoutMs });
+  const { result, text, warnings } = await convert(session, {
+    ...wish,
+    project,
+    files: file,
+    mustAsk,
+    isDryRun: dryRun === true,
+    timeoutMs,
+  });
+  if (session.quiet) session.print(`${result.Project}\n`);
+  else session.printObject(result, () => text);
+  session.reportWarnings(warnings);
 }
 
 /** `files`: the help for -f. */
@@ -56,7 +71,7 @@ export function registerConvert(parent: Command, host: CliRun): void {
       await carryOut(session, project, plainWish(undo ? "bridge" : cluster ? "cluster" : "weft"), options);
     },
   })
-    .option("--cluster", "let its networks span the cluster, and give it an id, so that its data has one owner")
+    .option("--cluster", "let its networks span the cluster")
     .option("--undo", "go back to Docker's bridge");
   addCommonOptions(command, "its Compose files, of which the last is amended");
 }
@@ -78,4 +93,22 @@ export function registerApply(parent: Command, host: CliRun): void {
     .option("--network <name>", "also recreate this network of Docker, even if nothing has changed; repeatable", collect)
     .option("--new-subnet", "let Docker or the cluster choose the subnets again");
   addCommonOptions(command, "its Compose files");
+}
+
+export function registerShare(parent: Command, host: CliRun): void {
+  const command = addCommand<CommonOptions>(parent, host, {
+    usage: "share <project>",
+    summary: "Make this host a part of the cluster's project with this name, and use that one's data",
+    examples: [
+      "weft project share shop              # in the project's folder, also before the first `up`",
+      "weft project share --dry-run shop    # which services would be spares?",
+    ],
+    async run(session, [project], options) {
+      const { dryRun, yes, file = [] } = options;
+      const timeoutMs = timeoutOf(options);
+      const { share } = await import("./share.ts");
+      await share(session, { project: project!, files: file, mayAsk: !yes, isDryRun: dryRun === true, timeoutMs });
+    },
+  });
+  addCommonOptions(command, "its Compose files, of which the last is amended");
 }

@@ -1,4 +1,4 @@
-// The course of `weft project convert` and `apply`: find the project, make a plan, ask, carry it out, and say what has come of it.
+// The course of `weft project convert` and `apply`: find the project, make a plan, ask, carry it out, and return what has come of it.
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { createServer, type Server } from "node:net";
@@ -16,17 +16,18 @@ import { askDaemon, isDown, watchNetworks } from "./daemon.ts";
 import { sharingProjects } from "./file-notes.ts";
 import { requireNoSoleCopies } from "./giving-up.ts";
 import { copiesFolder } from "./layers/copies.ts";
+import { Undecided } from "./membership.ts";
 import { planPath, readPlan } from "./plan.ts";
 import { prepare, requireSpace } from "./prepare.ts";
-import { previewOf, previewText } from "./preview.ts";
+import { type Preview, previewOf, previewText } from "./preview.ts";
 import { terminalOf } from "./questions.ts";
-import { checkFirewall, checkId, checkPorts, masqueradeObstacle, recordConversion } from "./record.ts";
+import { checkFirewall, checkPorts, masqueradeObstacle, recordConversion, storeChoice } from "./record.ts";
 import type { Job } from "./recreate.ts";
 import type { Request } from "./request.ts";
 import { doneLines, unchangedText } from "./results.ts";
 import { requireUnchanged, resume } from "./resume.ts";
 import { endSleep } from "./sleepers.ts";
-import type { Wish } from "./wish.ts";
+import { verbOf, type Wish } from "./wish.ts";
 import { withoutDaemon } from "./without-daemon.ts";
 
 export interface Order extends Wish {
@@ -36,6 +37,15 @@ export interface Order extends Wish {
   readonly isDryRun: boolean;
   /** How long the containers may take to work again. */
   readonly timeoutMs: number;
+  /** For the start of the preview. */
+  readonly notes?: readonly string[];
+}
+
+export interface Outcome {
+  /** What --format prints. */
+  readonly result: Preview & { readonly Changed: boolean };
+  readonly text: string;
+  readonly warnings: readonly string[];
 }
 
 /** An abstract socket is free again when its process ends, however that happens. */
@@ -59,15 +69,17 @@ async function requestFor(session: CliSession, order: Order, docker: Docker, pro
     facts,
     env,
     ask: order.mustAsk ? terminalOf(session) : null,
-    masqueradeObstacle: ({ name, to }) => masqueradeObstacle(session, { project: project.name, name, isForCluster: to.ipam === "weft" }),
+    masqueradeObstacle: ({ name, to }) =>
+      masqueradeObstacle(session, { project: project.name, name, isForCluster: to.ipam === "weft", isShared: order.choice === "shared" }),
     checkFirewall: (question) => checkFirewall(session, question),
     checkPorts: (question) => checkPorts(session, question),
-    checkId: () => checkId(session, project.name),
+    previewData: (question) => session.client.call("project", "PreviewData", question),
+    previewShare: () => session.client.call("project", "PreviewShare", { name: project.name }),
   };
 }
 
-async function convertLocked(session: CliSession, order: Order, docker: Docker, name: string): Promise<void> {
-  const { goal } = order;
+async function convertLocked(session: CliSession, order: Order, docker: Docker, name: string): Promise<Outcome> {
+  const { goal, choice, notes = [] } = order;
   const project = await findProject(docker, name);
   const request = await requestFor(session, order, docker, project);
   const { folder } = startedWith(project.containers.at(-1)!);
@@ -82,28 +94,33 @@ async function convertLocked(session: CliSession, order: Order, docker: Docker, 
   const prepared = resumed ?? (await prepare(request));
   const { compose, config, profiles, plan } = prepared;
   const side = goal === "files" || (plan.goal === "bridge") === (goal === "bridge") ? "to" : "from";
-  const preview = previewOf(prepared, side, request);
-  const print = (Changed: boolean, text: string): void =>
-    session.quiet ? session.print(`${name}\n`) : session.printObject({ ...preview, Changed }, () => text);
+  const planned = previewOf(prepared, side, request);
+  const preview: Preview = { ...planned, Notes: [...notes, ...planned.Notes] };
+  const outcome = async (Changed: boolean, text: string, warnings: readonly string[] = []): Promise<Outcome> => {
+    // What is left to do only shows once the networks have been recreated.
+    const left = choice === undefined || order.isDryRun ? [] : await storeChoice(session, name, choice);
+    return { result: { ...preview, Changed }, text, warnings: [...warnings, ...left] };
+  };
 
   if (plan.networks.length === 0 && preview.Files.length === 0) {
     // The project has got its networks in another way, and the user wants it to keep them.
     if (goal === "bridge" && !order.isDryRun) await recordConversion(session, name, null);
     else if (goal !== "files" && !order.isDryRun) await watchNetworks(session, project, name);
-    return print(false, await unchangedText(prepared, request));
+    return await outcome(false, choice === "shared" ? notes.map((line) => `${line}\n`).join("") : await unchangedText(prepared, request));
   }
   await requireSpace(request, plan, copies);
-  if (order.isDryRun) return print(false, `${previewText(preview)}\n`);
-  if (order.mustAsk && !(await session.confirmed(previewText(preview)))) {
-    session.report(`project ${goal === "files" ? "apply" : "convert"} has been cancelled, and nothing was changed: -y skips the question`);
+  if (order.isDryRun) return await outcome(false, `${previewText(preview)}\n`);
+  const mustAsk = order.mustAsk && (choice !== "shared" || plan.containers.length > 0);
+  if (mustAsk && !(await session.confirmed(previewText(preview)))) {
+    session.report(`project ${verbOf(order)} has been cancelled, and nothing was changed: -y skips the question`);
     throw new ReportedError();
   }
-  if (order.mustAsk) await requireUnchanged({ ...request, project: await findProject(docker, name) }, prepared);
+  if (mustAsk) await requireUnchanged({ ...request, project: await findProject(docker, name) }, prepared);
   // A closed stdout ends the process, so nothing goes there until the project is up again.
   const progress = (text: string): void => {
     if (!session.quiet) session.host.stderr.write(`${printable(text)}\n`);
   };
-  if (!order.mustAsk) progress(previewText(preview));
+  if (!mustAsk) progress(previewText(preview));
   const job: Job = {
     docker,
     compose,
@@ -121,8 +138,7 @@ async function convertLocked(session: CliSession, order: Order, docker: Docker, 
   const patience = { limitMs: order.timeoutMs + startPeriodMs(project.containers), ask: terminalOf(session) };
   for (const other of goal === "bridge" ? sharingProjects(prepared, request) : []) await watchNetworks(session, project, other);
   const { changedSubnets, warnings } = await apply(session, job, path, patience);
-  print(true, `${[...changedSubnets, ...doneLines(prepared, side, request, preview)].join("\n")}\n`);
-  session.reportWarnings(warnings);
+  return await outcome(true, `${[...changedSubnets, ...doneLines(prepared, side, request, preview)].join("\n")}\n`, warnings);
 }
 
 async function projectWithNetwork(docker: Docker, name: string): Promise<string> {
@@ -135,7 +151,7 @@ async function projectWithNetwork(docker: Docker, name: string): Promise<string>
   );
 }
 
-export async function convert(session: CliSession, order: Order): Promise<void> {
+export async function convert(session: CliSession, order: Order): Promise<Outcome> {
   if (SERVES_HOST) {
     const edit =
       order.goal === "files"
@@ -150,7 +166,10 @@ export async function convert(session: CliSession, order: Order): Promise<void> 
   const { name } = await findProject(docker, order.project ?? (network && (await projectWithNetwork(docker, network))));
   const server = await lock(name);
   try {
-    await convertLocked(session, order, docker, name);
+    return await convertLocked(session, order, docker, name);
+  } catch (error) {
+    if (!(error instanceof Undecided)) throw error;
+    return await convertLocked(session, { ...order, ...(await error.askUser()) }, docker, name);
   } finally {
     server.close();
   }

@@ -15,8 +15,6 @@ import { findSleepers, type Sleepers } from "./sleepers.ts";
 
 export interface DaemonFacts {
   readonly layout: DescribeProjectResponse__Output;
-  /** Compose's names of the services that have data. */
-  readonly withData: readonly string[];
   readonly sleepers: Sleepers;
   readonly domains: readonly string[];
   /** The domains of other projects whose login service is in this one. */
@@ -32,8 +30,6 @@ export interface DaemonFacts {
   readonly remoteData: readonly { readonly service: string; readonly host: string }[];
   /** This host has data for which no other host's copy answers. */
   readonly ownsData: boolean;
-  /** The id of the cluster's project with this name. Empty: it has none. */
-  readonly clusterId: string;
   readonly conversion: Conversion | null;
   /** An allowlist closes one of its containers on Docker's networks. */
   readonly isClosed: boolean;
@@ -57,21 +53,18 @@ export async function askDaemon(session: CliSession, project: string): Promise<D
   const all = (await client.call("service", "List", {})).services;
   const services = all.filter((one) => one.project === project);
   const { nodeName } = await client.call("node", "Status", {});
-  const { policies = 0, owners = [], id = "", sharing } = projects.find(({ name }) => name === project) ?? {};
-  const prefix = `${project}/`;
+  const { policies = 0, owners = [], sharing } = projects.find(({ name }) => name === project) ?? {};
   return {
     layout,
-    withData: layout.services.flatMap(({ name, hasData }) => (hasData && name.startsWith(prefix) ? name.slice(prefix.length) : [])),
     sleepers: await findSleepers(session),
     domains: [...new Set(services.flatMap(({ domains }) => domains.map(({ name }) => name)))],
     loginFor: domainsBehind(services, all),
     maySleep: services.some(({ sleep }) => sleep !== null),
     balancedPorts: services.flatMap(({ ports }) => ports.map(({ hostPort, protocol }) => `${hostPort}/${protocol}`)),
     policies,
-    hosts: [...new Set(Object.values(layout.elsewhere))].sort(),
+    hosts: sharing === "separate" ? [] : [...new Set(Object.values(layout.elsewhere))].sort(),
     remoteData: sharing === "separate" ? [] : owners.filter((one) => usesRemoteData(one, nodeName)),
     ownsData: owners.some(({ host, copies }) => host === nodeName && copies.length === 0),
-    clusterId: id,
     conversion: await readConversion(session, project),
     isClosed: await isClosed(session, project),
   };

@@ -1,5 +1,6 @@
 // What the user must know of the lines that converting writes, or can't write.
 import { basename } from "node:path";
+import type { Compose } from "../compose/compose.ts";
 import { networksIn, weftSettingsOf } from "../compose/config.ts";
 import { runningWeftSettings } from "../compose/differences/waiting.ts";
 import { networksOf, serviceOf } from "../compose/docker.ts";
@@ -7,28 +8,22 @@ import type { Written } from "../compose/editing/set.ts";
 import { defaultFiles, exists, isSamePath } from "../compose/files.ts";
 import { othersUsing } from "../compose/project.ts";
 import { PLACEHOLDER } from "../compose/targets.ts";
-import { COPIES, MASQUERADE } from "./drivers/settings.ts";
+import type { Change } from "./drivers/drafting.ts";
+import { MASQUERADE } from "./drivers/settings.ts";
 import type { Prepared } from "./prepare.ts";
 import type { Request } from "./request.ts";
 import { commandFor, plainWish } from "./wish.ts";
 
-const WHY_SET: Readonly<Record<string, string>> = {
-  [MASQUERADE]: "so that its containers see the clients of their ports as on the bridge",
-  [COPIES]: "so that its data has one owner",
-};
-
-const FOR_DOWNGRADE = "so that its data also has one owner after a downgrade to Weft 0.6";
-
-function settingNotes({ path, value, replaced, comment }: Written): string[] {
+function settingNotes({ path, value, replaced }: Written): string[] {
   const owner = `The ${path[0] === "networks" ? "network" : "service"} ${path[1]}`;
   const key = path.at(-1)!;
-  if (key === COPIES && comment !== undefined) return [`${owner} gets ${key}: "${value}", ${FOR_DOWNGRADE}.`];
-  if (key in WHY_SET) return [`${owner} gets ${key}: "${value}", ${WHY_SET[key]}.`];
+  if (key === MASQUERADE)
+    return [`${owner} gets ${key}: "${value}", so that its containers see the clients of their ports as on the bridge.`];
   return replaced?.includes("$") ? [`${owner} gets ${key}: ${value} instead of ${replaced}.`] : [];
 }
 
 /** Says what the user must do so that later deploys keep the change. */
-export function lastingNotes({ change, compose }: Prepared): string[] {
+export function lastingNotes({ change, compose }: { readonly change: Change | null; readonly compose: Compose }): string[] {
   if (!change?.amendment) return [];
   const { path, isTracked, mayBeIgnored, list } = change.amendment.target;
   const name = basename(path);
@@ -82,9 +77,6 @@ export function fileNotes(prepared: Prepared, request: Request): string[] {
   return [
     ...folderNotes(prepared, request),
     ...(change?.amendment?.written ?? []).flatMap(settingNotes),
-    ...(change?.unowned ?? []).map(
-      (name) => `The service ${name} loses the ${COPIES}: "false" from converting, which hides your own label.`,
-    ),
     ...lastingNotes(prepared),
     ...emptied.map((name) => `${name} stays without settings, because a start command may name it.`),
     ...sharingNotes(prepared, request),

@@ -57,18 +57,15 @@ const network = z.object({
   subnets: z.array(z.string()),
   keptSubnets: z.array(z.string()).optional(),
   changes: z.array(z.string()),
-  idChange: z.string().optional(),
 });
-
-/** See Identity in identity.ts. */
-const identity = z.object({ id: z.string(), whyNone: z.string(), otherId: z.string() });
 
 const plan = z.object({
   format: z.literal(2),
   goal: z.enum(["weft", "cluster", "bridge", "files"]),
   /** A hash of the settings that must stay the same. */
   digest: z.string(),
-  identity,
+  /** What the host becomes with the new state. It is separate after going back, so that it uses its own data again. */
+  choice: z.enum(["shared", "separate"]).optional(),
   /** Whether a failed conversion leaves the daemon to close containers for their allowlists. If they were open, it mustn't begin now. */
   keepsClosed: z.boolean(),
   networks: z.array(network),

@@ -6,7 +6,7 @@ import { shellWord } from "../../base/shell-word.ts";
 import { compareVersions } from "../../base/versions.ts";
 import { LIST_LABELS } from "../../records/label-spelling.ts";
 import { type Compose, ComposeError, type Resolved } from "../compose/compose.ts";
-import { type Config, networksIn, weftSettingsOf } from "../compose/config.ts";
+import { type Config, driversOf, networksIn, weftSettingsOf } from "../compose/config.ts";
 import { differences } from "../compose/differences/differences.ts";
 import { needsCompose } from "../compose/differences/secrets.ts";
 import { type Container, composeLabel, nameOf, replicaOf, serviceOf, sharesNamespace } from "../compose/docker.ts";
@@ -19,18 +19,16 @@ import { attachedCompose } from "./attached.ts";
 import { type FileChange, fileChange } from "./change.ts";
 import { requireOpenPorts } from "./closing-ports.ts";
 import { differenceRefusal } from "./difference-advice.ts";
-import { presentEdits } from "./drivers/edits.ts";
 import { requireKeptRules } from "./firewall.ts";
-import { chooseIdentity, type Identity } from "./identity.ts";
 import { lackOfSpace, SPACE_ADVICE } from "./layers/space.ts";
-import { hidingOwners } from "./owners.ts";
+import { requireMembership } from "./membership.ts";
 import { beforeOf, digestOf, guestOf, type Plan } from "./plan.ts";
 import { previousSettings } from "./previous.ts";
 import type { Conversion } from "./record.ts";
 import { attachedRefusal, byHand, heldLines, inPanel, onAllHosts, refusal } from "./refusal.ts";
 import { requireAcceptedStarts } from "./refused-starts.ts";
 import type { Request } from "./request.ts";
-import { isIdChange, type Scope, scopeOf, willRun } from "./scope.ts";
+import { isIdChange, type NetworkChange, type Scope, scopeOf, spans, willRun } from "./scope.ts";
 import { isAsleep } from "./sleepers.ts";
 
 export interface Prepared {
@@ -128,7 +126,7 @@ function hasAllowlists(config: Config): boolean {
   return [...Object.values(config.services).map(weftSettingsOf), ...ofNetworks].some((one) => LIST_LABELS.some((key) => key in one));
 }
 
-async function planOf(request: Request, resolved: Resolved, scope: Scope, change: FileChange | null, identity: Identity): Promise<Plan> {
+async function planOf(request: Request, resolved: Resolved, scope: Scope, change: FileChange | null): Promise<Plan> {
   const { docker, project, facts, wish } = request;
   const { compose, config } = resolved;
   const { files } = compose.invocation;
@@ -160,7 +158,7 @@ async function planOf(request: Request, resolved: Resolved, scope: Scope, change
     to: { files: change?.files ?? files, texts, previous: null, conversion: conversionAfter(request, scope, change) },
     from: { files, texts: found, previous: await previousSettings(docker, project, resolved, scope), conversion: facts.conversion },
     digest: digestOf(config),
-    identity,
+    choice: wish.choice,
     keepsClosed: isConverting && (facts.isClosed || !hasAllowlists(config)),
     networks: scope.networks.filter(({ isKept }) => !isKept),
     containers: await Promise.all(containers),
@@ -178,17 +176,19 @@ export async function prepare(request: Request): Promise<Prepared> {
   if (panel !== null) throw refusal(project, [`${panel} deploys it, and would undo a change of its files`], inPanel(request));
   const resolved = await readFiles(request).catch(fail);
   const { compose, config } = resolved;
-  const identity = await chooseIdentity(request, config, facts.clusterId);
-  const scope = scopeOf(project, config, wish, facts, wish.goal === "cluster" ? identity.id : "");
+  const scope = scopeOf(project, config, wish, facts);
   const held = scope.held.flatMap((one) => heldLines(request, one));
   if (scope.abandoned.length > 0) {
     const why = `its containers are on ${scope.abandoned.join(" and ")}, but the files now give them another network, and Weft couldn't go back`;
     throw refusal(project, [why], byHand({ ...request, wish: { ...wish, goal: "files", networks: scope.abandoned } }));
   }
   if (scope.obstacles.length > 0) throw refusal(project, scope.obstacles, held);
-  if (scope.networks.length === 0 && held.length > 0) throw refusal(project, ["other containers are using its network"], held);
+  // Half of a shared project would go on using its own data.
+  const needsAll = scope.networks.length === 0 || wish.choice === "shared";
+  if (needsAll && held.length > 0) throw refusal(project, ["other containers are using its network"], held);
+  const isMember = await requireMembership(request, resolved, scope);
   const shared = scope.networks.filter(({ from, to, changes }) => from.ipam === "weft" && to.ipam === "weft" && !changes.every(isIdChange));
-  if (shared.length > 0 && facts.hosts.length > 0) throw onAllHosts(request, await compose.commandLine(), shared);
+  if (isMember && shared.length > 0 && facts.hosts.length > 0) throw onAllHosts(request, await compose.commandLine(), shared);
 
   if (scope.networks.length > 0) requireWritable(request, [compose.invocation.folder]);
   const attached = scope.containers.length === 0 ? null : await attachedCompose(compose.invocation, env);
@@ -202,14 +202,13 @@ export async function prepare(request: Request): Promise<Prepared> {
   await requireAcceptedStarts(request, config, scope);
   await requireKeptRules(request, config, scope);
   const portNotes = await requireOpenPorts(request, config, scope);
-  const { files } = compose.invocation;
-  const unowned = wish.goal === "cluster" ? hidingOwners(files, presentEdits(facts.conversion?.edits, files)) : [];
-  const keepsFiles = wish.goal === "files" || (scope.networks.length === 0 && unowned.length === 0);
-  const change = keepsFiles ? null : await fileChange(request, resolved, { scope, identity, unowned }, fail);
+  const isInFiles = ({ key, from, to }: NetworkChange): boolean => [from, to, driversOf(networksIn(config).get(key))].every(spans);
+  const keepsFiles = wish.goal === "files" || scope.networks.every(isInFiles);
+  const change = keepsFiles ? null : await fileChange(request, resolved, scope, fail);
   requireWritable(
     request,
     Object.keys(change?.texts ?? {}).map((path) => dirname(realPath(path))),
   );
-  const plan = await planOf(request, resolved, scope, change, identity).catch(fail);
+  const plan = await planOf(request, resolved, scope, change).catch(fail);
   return { compose, profiles, config: change?.config ?? config, plan, scope, change, portNotes };
 }

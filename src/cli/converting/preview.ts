@@ -1,13 +1,13 @@
 // What a conversion will do, for the user to confirm.
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
+import { ID_LABEL } from "../../records/project-ids.ts";
 import { type Drivers, isWeftKey, networksIn, unescaped, weftSettingsOf } from "../compose/config.ts";
 import { runningWeftSettings } from "../compose/differences/waiting.ts";
 import { nameOf, serviceOf } from "../compose/docker.ts";
 import type { DaemonFacts } from "./daemon.ts";
 import { MASQUERADE } from "./drivers/settings.ts";
 import { clientNotes, closingNotes, fileNotes } from "./file-notes.ts";
-import { identityNotes } from "./identity-notes.ts";
 import { type Side, servicesOf, startedOn } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { heldLines, recreatingLines } from "./refusal.ts";
@@ -16,7 +16,7 @@ import type { Request } from "./request.ts";
 /** Also the result, for --format. */
 export interface Preview {
   readonly Project: string;
-  /** The project's id afterwards. Empty: it has none, or the command isn't about it. */
+  /** The id in the project's files. Empty: they have none. */
   readonly Id: string;
   /** The first of `Files`. Empty: there is none. */
   readonly File: string;
@@ -104,13 +104,12 @@ export function otherHostsLines(project: string, { hosts, remoteData, ownsData, 
   return [...lostHere, lostThere];
 }
 
-function notes(prepared: Prepared, side: Side, request: Request): string[] {
+function notes(prepared: Prepared, request: Request): string[] {
   const { config, plan, scope, change, ranWithoutFiles = [] } = prepared;
   if (scope === null)
     return [
       "An earlier run was interrupted. This one finishes the job.",
       ...ranWithoutFiles.map((name) => `${name} has run without its files. It gets them back, and its newer ones move to an archive.`),
-      ...(side === "to" ? identityNotes(prepared) : []),
     ];
   const isAdded = (key: string, owner: string): boolean =>
     change?.amendment?.written.some(({ path }) => path.at(-1) === key && path[1] === owner) === true;
@@ -124,7 +123,6 @@ function notes(prepared: Prepared, side: Side, request: Request): string[] {
     return keys.length > 0 ? `${owner} (${keys.join(", ")})` : [];
   });
   return [
-    ...identityNotes(prepared),
     ...fileNotes(prepared, request),
     ...clientNotes(prepared),
     ...closingNotes(prepared),
@@ -141,27 +139,28 @@ function notes(prepared: Prepared, side: Side, request: Request): string[] {
 }
 
 export function previewOf(prepared: Prepared, side: Side, request: Request): Preview {
-  const { plan } = prepared;
+  const { plan, config } = prepared;
   const { project, facts } = request;
   const other = side === "to" ? "from" : "to";
   const running = servicesOf(startedOn(plan, side));
   const leavesWeft = plan.networks.some((one) => one[other].driver === "weft" && one[side].driver !== "weft");
   const files = Object.keys(plan.to.texts).filter((path) => side === "from" || plan.to.texts[path] !== plan.found[path]);
+  const ids = Array.from(networksIn(config).values(), ({ labels }) => String(labels?.[ID_LABEL] ?? ""));
   return {
     Project: project.name,
-    Id: side === "to" ? plan.identity.id : "",
+    Id: unescaped(ids.find(Boolean) ?? ""),
     File: files[0] ?? "",
     Files: files,
     Networks: plan.networks.map((one) => ({
       Name: one.name,
       From: driversText(one[other]),
       To: driversText(one[side]),
-      Changes: side === "to" ? (one.idChange === undefined ? one.changes : [one.idChange]) : [],
+      Changes: side === "to" ? one.changes : [],
     })),
     Services: servicesOf(plan.containers),
     Stopped: servicesOf(plan.containers).filter((name) => !running.includes(name)),
     Ending: leavesWeft ? ending(prepared, facts) : [],
-    Notes: [...notes(prepared, side, request), ...(leavesWeft ? otherHostsLines(project.name, facts) : [])],
+    Notes: [...notes(prepared, request), ...(leavesWeft ? otherHostsLines(project.name, facts) : [])],
   };
 }
 

@@ -1,4 +1,4 @@
-// What converting tells the daemon, and asks it about a network's options and the project's id.
+// What converting tells the daemon, and asks it about a network's options and ports.
 
 import type { CheckFirewallRequest } from "../../api/generated/weft/v1/CheckFirewallRequest.ts";
 import type { CheckFirewallResponse__Output } from "../../api/generated/weft/v1/CheckFirewallResponse.ts";
@@ -7,6 +7,7 @@ import type { ClosingPorts__Output } from "../../api/generated/weft/v1/ClosingPo
 import type { KeepRulesRequest } from "../../api/generated/weft/v1/KeepRulesRequest.ts";
 import { ifPreviousDaemon } from "../../previous-release/calls.ts";
 import type { CliSession } from "../session.ts";
+import type { Choice } from "./wish.ts";
 
 export interface Conversion {
   /** Docker's names of the networks that converting has moved to Weft. The daemon warns if one of them is on the bridge. */
@@ -55,27 +56,20 @@ export async function checkPorts(session: CliSession, request: CheckPortsRequest
   return (await session.client.call("project", "CheckPorts", request).catch(ifPreviousDaemon))?.closing ?? [];
 }
 
-/** See CheckProjectIdResponse in proto/weft/v1/project.proto. */
-export interface IdAnswer {
-  readonly id: string;
-  readonly whyNone: string;
-  readonly refusal: string;
-}
-
-/** Asks which id the project may get on this host. */
-export async function checkId(session: CliSession, project: string): Promise<IdAnswer> {
-  await session.client.call("project", "PreviewShare", { name: project });
-  return { id: "", whyNone: "", refusal: "" };
+/** Stores whether this host is a part of the cluster's project. Returns what is left to do. */
+export async function storeChoice({ client }: CliSession, name: string, choice: Choice): Promise<string[]> {
+  return (await client.call("project", choice === "shared" ? "Share" : "Separate", { name })).warnings;
 }
 
 /**
  * Returns why the network can't be created with `weft.ports.masquerade`, to follow "because", and null if it can. `name`: Docker's.
- * `isForCluster`: it gets `ipam: { driver: weft }`. Call this before the network is removed, because its other options matter.
+ * `isForCluster`: it gets `ipam: { driver: weft }`. `isShared`: the project is about to be shared. Call this before the network is
+ * removed, because its other options matter.
  */
 export async function masqueradeObstacle(
   session: CliSession,
-  network: { readonly project: string; readonly name: string; readonly isForCluster: boolean },
+  network: { readonly project: string; readonly name: string; readonly isForCluster: boolean; readonly isShared?: boolean },
 ): Promise<string | null> {
-  const request = { project: network.project, network: network.name, forCluster: network.isForCluster };
+  const request = { project: network.project, network: network.name, forCluster: network.isForCluster, shared: network.isShared ?? false };
   return (await session.client.call("project", "CheckMasquerade", request)).obstacle || null;
 }

@@ -4,7 +4,6 @@ import { forbidden, orNull, type WeftError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { someOf } from "../../base/text.ts";
 import { recreateLine, removalLine } from "../../diagnostics/recreate.ts";
-import { ID_LABEL } from "../../records/project-ids.ts";
 import { PROJECT_LABEL } from "../../records/projects.ts";
 import { isAnonymous } from "../../records/volumes.ts";
 import { optionsFor } from "../compose/commands.ts";
@@ -17,7 +16,7 @@ import type { Environment } from "../docker-programs.ts";
 import type { Attached } from "./attached.ts";
 import { MASQUERADE } from "./drivers/settings.ts";
 import type { Request } from "./request.ts";
-import { driversFor, holdersText, liveDrivers, type NetworkChange, type Scope, spans } from "./scope.ts";
+import { driversFor, holdersText, liveDrivers, type NetworkChange, type Scope } from "./scope.ts";
 import { commandFor } from "./wish.ts";
 
 export type Refused = Pick<Request, "project" | "wish" | "env">;
@@ -32,13 +31,11 @@ export function changingNetworks({ project, wish }: Refused): Network[] {
     if (wish.goal === "files") return wish.networks.length === 0 || wish.networks.includes(one.Name);
     const from = liveDrivers(one);
     const to = driversFor(wish.goal, from);
-    return to.driver !== from.driver || to.ipam !== from.ipam;
+    return to.driver !== from.driver || to.ipam !== from.ipam || wish.networks.includes(one.Name);
   });
 }
 
 export const keyOf = ({ Labels }: Network): string => Labels?.["com.docker.compose.network"] ?? "default";
-
-const ID_ADVICE = `add \`labels: { ${ID_LABEL}: ID }\` to each network with \`ipam: { driver: weft }\`, with one ID of your choice for all hosts`;
 
 function linesToAdd(refused: Refused): string[] {
   const lines = changingNetworks(refused).map((one) => {
@@ -49,7 +46,7 @@ function linesToAdd(refused: Refused): string[] {
     ];
     return `    ${keyOf(one)}: { ${settings.join(", ")} }`;
   });
-  return ["  networks:", ...lines, ...(refused.wish.goal === "cluster" ? [`Unless it has an id, also ${ID_ADVICE}.`] : [])];
+  return ["  networks:", ...lines];
 }
 
 /** The program with the project's options, if Compose couldn't be asked. It leaves out an override that would deploy other settings. */
@@ -95,18 +92,15 @@ export function byHand(refused: Refused): string[] {
 export function inPanel(refused: Refused): string[] {
   const { project, wish } = refused;
   const names = changingNetworks(refused).map(({ Name }) => Name);
-  const lacksId = (one: Network): boolean =>
-    one.Labels?.[PROJECT_LABEL] === project.name && spans(liveDrivers(one)) && !one.Labels[ID_LABEL];
-  if (names.length === 0 && !(wish.goal === "cluster" && project.networks.some(lacksId)))
-    return ["It has no network of its own to change."];
-  const adding =
-    names.length === 0 ? [`In the panel, ${ID_ADVICE}.`] : ["In the panel, add these lines to the stack's file:", ...linesToAdd(refused)];
+  if (names.length === 0) return ["It has no network of its own to change."];
+  const adding = ["In the panel, add these lines to the stack's file:", ...linesToAdd(refused)];
   const edit = wish.goal === "bridge" ? [`In the panel, ${TO_REMOVE} the stack's file.`] : adding;
   const anonymous = project.containers.filter(({ Mounts }) => Mounts?.some(isAnonymous));
   const caution = `That empties the anonymous volumes of ${anonymous.map(nameOf).join(", ")}, so first move their data to named ones.`;
   return [
     ...(wish.goal === "files" ? [] : edit),
     "Take the stack down in the panel, so that its containers and networks are removed, and deploy it again.",
+    ...(wish.choice === "shared" ? ["While it is down, run this command again."] : []),
     "In Portainer, that is Stop. In Komodo, it is Destroy.",
     LOSES_FILES,
     ...(anonymous.length > 0 ? [caution] : []),

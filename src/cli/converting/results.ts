@@ -3,14 +3,11 @@ import { shellWord } from "../../base/shell-word.ts";
 import { dockerName, networksIn } from "../compose/config.ts";
 import { networkChanges } from "../compose/differences/networks.ts";
 import { hasStarted, nameOf, networksOf, replicaOf } from "../compose/docker.ts";
-import { COPIES } from "./drivers/settings.ts";
 import { clientNotes, closingNotes, folderNotes, lastingNotes, lostSettingNotes, sharingNotes } from "./file-notes.ts";
-import { identityResult } from "./identity-notes.ts";
 import type { Side } from "./plan.ts";
 import type { Prepared } from "./prepare.ts";
 import { otherHostsLines, type Preview, strandedLines } from "./preview.ts";
 import type { Request } from "./request.ts";
-import { spans } from "./scope.ts";
 import { commandFor } from "./wish.ts";
 
 /** Reports whether the files have other settings for one of the project's Weft networks. */
@@ -39,19 +36,10 @@ export async function unchangedText(prepared: Prepared, request: Request): Promi
   );
   const lines = [
     `Project ${request.project.name} ${await whyUnchanged(prepared, request)}`,
-    ...(request.wish.goal === "cluster" ? identityResult(prepared, request) : []),
     ...external,
     ...folderNotes(prepared, request),
   ];
   return `${lines.join("\n")}\n`;
-}
-
-/** Says what has changed if only the files have. */
-function filesLine({ change, scope, plan }: Prepared, name: string): string {
-  const written = change?.amendment?.written ?? [];
-  if (scope?.networks.length === 0) return `Your own ${COPIES} in the files of project ${name} takes effect with its next deploy.`;
-  const isOnlyId = plan.identity.id !== "" && !written.some(({ path }) => path.at(-1) === "driver");
-  return `The files of project ${name} have ${isOnlyId ? "its id" : "the drivers of its networks"} again.`;
 }
 
 function nextStepsLine({ config }: Prepared, name: string): string {
@@ -66,8 +54,11 @@ function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: 
   const staysOnWeft = wish.goal === "bridge" && prepared.plan.networks.some((one) => one[side].driver === "weft");
   if (goal !== wish.goal && (wish.goal === "cluster" || staysOnWeft || [goal, wish.goal].includes("files")))
     return [`The interrupted command for project ${name} is ${side === "to" ? "finished" : "undone"}. Now run this command again.`];
-  if (prepared.plan.networks.length === 0) return [`${filesLine(prepared, name)} Nothing was restarted.`];
+  if (prepared.plan.networks.length === 0)
+    return [`The files of project ${name} have the drivers of its networks again. Nothing was restarted.`];
   const differences = [...clientNotes(prepared), ...closingNotes(prepared)];
+  if (prepared.plan.choice === "shared" && side === "to")
+    return [...differences, `Project ${name} runs on the cluster's networks, and works.`, ...lastingNotes(prepared)];
   const works = differences.length > 0 ? "and works, with that difference" : "and works as before";
   if (wish.goal === "files") return [...differences, `Project ${name} runs with the network settings of its files, ${works}.`];
   if (wish.goal === "bridge") {
@@ -75,7 +66,6 @@ function outcomeLines(prepared: Prepared, side: Side, { project, wish, facts }: 
     const state = facts.remoteData.length > 0 ? `without ${facts.remoteData.map(({ service }) => service).join(", ")}` : "and works";
     return [...otherHostsLines(name, facts), `Project ${name} is on Docker's bridge again, ${state}.${labels}`];
   }
-  if (prepared.plan.networks.every(({ from }) => spans(from))) return [`Project ${name} has its id, ${works}.`, ...lastingNotes(prepared)];
   return [
     ...differences,
     `Project ${name} runs on Weft, ${works}. \`weft project convert --undo\` goes back.`,
@@ -105,7 +95,6 @@ export function doneLines(prepared: Prepared, side: Side, request: Request, prev
     ...strandedLines(prepared, request),
     ...(side === "to" ? unstartedLines(prepared, request) : []),
     ...outcome,
-    ...(side === "to" ? identityResult(prepared, request) : []),
     ...lostSettingNotes(prepared, request),
     ...sharingNotes(prepared, request),
   ];

@@ -40,8 +40,6 @@ export interface NetworkChange {
   readonly changes: string[];
   /** Those among them that may close published ports at some of the host's addresses. */
   readonly portChanges: string[];
-  /** Set if --cluster gives Docker's network an id that it lacks. It is a line like those of `changes`. */
-  readonly idChange?: string;
   /** Docker's network is right already, so only the files change. */
   readonly isKept?: boolean;
 }
@@ -119,8 +117,7 @@ const MOVES_PORTS = /^(internal: false|enable_ipv[46]: true|com\.docker\.network
 /** Reports whether a line of `changes` is about the project's id, which needn't change on all hosts at once. */
 export const isIdChange = (line: string): boolean => line.startsWith(labelChangePrefix(ID_LABEL));
 
-/** `projectId`: the one that --cluster writes. Empty: none. */
-function changeOf(project: Project, key: string, defined: NetworkConfig, wish: Wish, projectId = ""): NetworkChange {
+function changeOf(project: Project, key: string, defined: NetworkConfig, wish: Wish): NetworkChange {
   const name = dockerName(project.name, key, defined);
   const live = project.networks.find(({ Name }) => Name === name);
   const inFiles = driversOf(defined);
@@ -130,12 +127,10 @@ function changeOf(project: Project, key: string, defined: NetworkConfig, wish: W
   if (wish.goal !== "files") {
     // The files may already have the `ipam` line.
     const to = driversFor(wish.goal === "weft" && inFiles.ipam === "weft" ? "cluster" : wish.goal, from);
-    const change: NetworkChange = { ...known, to, keptSubnets: subnets, changes: [], portChanges: [] };
-    if (projectId === "" || live === undefined || !spans(to)) return change;
-    const idChange = networkChanges({ labels: { [ID_LABEL]: projectId } }, live).find(isIdChange);
-    // If the user has typed the id, the way back needs the network's definition without it.
-    const isTyped = spans(from) && Boolean(defined.labels?.[ID_LABEL]);
-    return idChange === undefined ? change : { ...change, idChange, changes: isTyped ? [idChange] : [] };
+    // --cluster also applies an id that the user has typed.
+    const appliesId = wish.goal === "cluster" && live !== undefined && spans(from) && Boolean(defined.labels?.[ID_LABEL]);
+    const changes = appliesId ? networkChanges(defined, live).filter(isIdChange) : [];
+    return { ...known, to, keptSubnets: subnets, changes, portChanges: [] };
   }
   const changes = live === undefined ? [] : networkChanges(defined, live);
   const isRenumbered = wish.mayRenumber && (wish.networks.length === 0 || wish.networks.includes(name));
@@ -150,21 +145,6 @@ function changeOf(project: Project, key: string, defined: NetworkConfig, wish: W
 
 const isOwnNetwork = ({ name }: Project, defined: NetworkConfig, live: Network | undefined): boolean =>
   !defined.external && (live === undefined || live.Labels?.[PROJECT_LABEL] === name);
-
-export interface Spanning {
-  readonly defined: NetworkConfig;
-  /** Undefined: no container has needed it yet. */
-  readonly live: Network | undefined;
-}
-
-/** Returns the project's own networks that span the cluster, or are to. */
-export function spanningNetworks(project: Project, config: Config, wish: Wish): Spanning[] {
-  return [...networksIn(config)].flatMap(([key, defined]) => {
-    const { id, to } = changeOf(project, key, defined, wish);
-    const live = project.networks.find(({ Id }) => Id === id);
-    return spans(to) && isOwnNetwork(project, defined, live) ? [{ defined, live }] : [];
-  });
-}
 
 /** The settings in the files that converting mustn't apply along the way. Other hosts may have a network that only gets its id. */
 function waitingChanges({ from, to }: NetworkChange, defined: NetworkConfig, live: Network): string[] {
@@ -183,14 +163,7 @@ function abandonedNetworks({ name: project, networks }: Project, config: Config,
   );
 }
 
-/** `projectId`: the one that --cluster writes. Empty: none. */
-export function scopeOf(
-  project: Project,
-  config: Config,
-  wish: Wish,
-  facts: Pick<DaemonFacts, "sleepers" | "conversion">,
-  projectId = "",
-): Scope {
+export function scopeOf(project: Project, config: Config, wish: Wish, facts: Pick<DaemonFacts, "sleepers" | "conversion">): Scope {
   const networks: NetworkChange[] = [];
   const held: Scope["held"][number][] = [];
   const external: string[] = [];
@@ -201,7 +174,7 @@ export function scopeOf(
   const on = (some: readonly Container[], name: string): Container[] => some.filter((one) => networksOf(one).includes(name));
 
   for (const [key, defined] of networksIn(config)) {
-    const change = changeOf(project, key, defined, wish, projectId);
+    const change = changeOf(project, key, defined, wish);
     const { id, name, from, to } = change;
     const live = project.networks.find(({ Id }) => Id === id);
     const inFiles = driversOf(defined);
@@ -212,9 +185,8 @@ export function scopeOf(
     const isNamed = wish.networks.includes(name) || (wish.mayRenumber && wish.networks.length === 0 && live !== undefined);
     const isDamaged =
       facts.conversion?.networks.includes(name) && from.driver === "bridge" && on(own, name).some((one) => hasLostName(one, name));
-    const isRight = sameDrivers(from, to) && change.changes.length === 0 && change.idChange === undefined && !isDamaged;
-    const lacksId = projectId !== "" && spans(to) && !defined.labels?.[ID_LABEL];
-    if (isRight && sameDrivers(inFiles, to) && !lacksId && !isNamed) continue;
+    const isRight = sameDrivers(from, to) && change.changes.length === 0 && !isDamaged && !isNamed;
+    if (isRight && sameDrivers(inFiles, to)) continue;
     if (wish.goal !== "files" && ![inFiles, from].every(({ driver }) => ["bridge", "weft"].includes(driver))) continue;
     if (wish.goal !== "files" && isRight) {
       networks.push({ ...change, isKept: true });

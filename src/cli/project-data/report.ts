@@ -2,8 +2,8 @@
 import { relative } from "node:path";
 import type { PreviewDataResponse__Output } from "../../api/generated/weft/v1/PreviewDataResponse.ts";
 import type { ServicePreview__Output } from "../../api/generated/weft/v1/ServicePreview.ts";
-import type { Compose } from "../compose/compose.ts";
-import { type CopiesLabel, copiesLabelOf } from "./copies-label.ts";
+import { COPIES_LABEL } from "../../projects/labels.ts";
+import type { Invocation } from "../compose/invocation.ts";
 import type { Missing, Mount } from "./mounts.ts";
 import { idsOf, type StartingService } from "./request.ts";
 
@@ -30,7 +30,8 @@ export interface ServiceReport {
   readonly OwnerLeft: boolean;
   /** As in ServicePreview of project.proto. */
   readonly Role: string;
-  readonly Copies: CopiesLabel | null;
+  /** Its label weft.copies. Null: it has none. */
+  readonly Copies: { readonly Value: string } | null;
 }
 
 export interface DataReport {
@@ -60,40 +61,41 @@ function dataMount(target: string, mounts: readonly Mount[], folder: string): Da
   return { Type: mount.type, Source: source, Target: target, ReadOnly: mount.readOnly };
 }
 
-async function serviceReport(compose: Compose, preview: ServicePreview__Output, all: readonly StartingService[]): Promise<ServiceReport> {
+function serviceReport(folder: string, preview: ServicePreview__Output, all: readonly StartingService[]): ServiceReport {
   const service = all.find(({ name }) => name === preview.name);
   // A sidecar's data counts for the service by whose name clients reach it.
   const withSidecars = service === undefined ? [] : [service, ...all.filter(({ sharesWith }) => sharesWith === service.name)];
   const mounts = withSidecars.flatMap((one) => one.mounts);
   const missing = withSidecars.flatMap((one) => one.missing);
+  const copies = service?.labels[COPIES_LABEL];
   return {
     Service: preview.name,
     Starts: service !== undefined,
     SharesWith: service?.sharesWith ?? "",
-    Data: preview.dataPaths.map((target) => dataMount(target, mounts, compose.invocation.folder)),
+    Data: preview.dataPaths.map((target) => dataMount(target, mounts, folder)),
     Unknown: missing.map(({ kind, name }) => ({ Kind: kind, Name: name })),
     Owner: preview.owner,
     OwnerLeft: preview.ownerLeft,
     Role: preview.role,
-    Copies: service === undefined ? null : await copiesLabelOf(compose, service),
+    Copies: copies === undefined ? null : { Value: copies },
   };
 }
 
 /** `command`: the `up -d` that would start the services. */
-export async function reportOf(
-  compose: Compose,
+export function reportOf(
+  { name, folder }: Invocation,
   command: string,
   services: readonly StartingService[],
   answer: PreviewDataResponse__Output,
-): Promise<DataReport> {
+): DataReport {
   return {
-    Project: compose.invocation.name,
+    Project: name,
     Id: idsOf(services).join(", "),
     ClusterId: answer.clusterId,
     Host: answer.host,
     Command: command,
     Membership: answer.membership,
     Explanation: answer.explanation,
-    Services: await Promise.all(answer.services.map((preview) => serviceReport(compose, preview, services))),
+    Services: answer.services.map((preview) => serviceReport(folder, preview, services)),
   };
 }

@@ -8,7 +8,7 @@ import { openFiles, type UpOptions } from "./files.ts";
 import { reportOf } from "./report.ts";
 import { otherServices, requestFor, startingServices } from "./request.ts";
 import { reportText } from "./text.ts";
-import { hiddenLabelWarnings, missingWarnings, oldNetworkWarnings } from "./warnings.ts";
+import { missingWarnings, oldNetworkWarnings } from "./warnings.ts";
 
 /** `compose`: the program with the project's options. */
 function upCommand(compose: string, { profiles, services }: UpOptions): string {
@@ -29,12 +29,8 @@ export async function showData(session: CliSession, options: UpOptions): Promise
   const request = requestFor(name, services, await otherServices(docker, files, services));
   const answer = await session.client.call("project", "PreviewData", { ...request, folder });
   const compose = await files.compose.commandLine();
-  const report = await reportOf(files.compose, upCommand(compose, options), services, answer);
-  const warnings = [
-    ...missingWarnings(services, compose),
-    ...hiddenLabelWarnings(report),
-    ...oldNetworkWarnings(name, services, await docker.networks()),
-  ];
+  const report = reportOf(files.compose.invocation, upCommand(compose, options), services, answer);
+  const warnings = [...missingWarnings(services, compose), ...oldNetworkWarnings(name, services, await docker.networks())];
   session.printObject({ ...report, Warnings: warnings }, () => reportText(report, columns));
   session.reportWarnings(warnings);
 }

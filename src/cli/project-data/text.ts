@@ -1,7 +1,6 @@
 // A report as text for people: a heading, the daemon's explanation, a table with a line for each mount, and notes.
 import { shellWord } from "../../base/shell-word.ts";
 import { table } from "../text.ts";
-import { COPIES_LABEL } from "./copies-label.ts";
 import type { DataMount, DataReport, ServiceReport } from "./report.ts";
 
 const COLUMNS_MAX = 100;
@@ -18,13 +17,16 @@ function wrapped(text: string, columns: number): string {
   return lines.map((line) => `${line}\n`).join("");
 }
 
-function outcomeOf({ Role, Owner, Data, Unknown, SharesWith }: ServiceReport, host: string): string {
+function outcomeOf({ Role, Owner, Data, Unknown, SharesWith }: ServiceReport, { Host: host, Membership }: DataReport): string {
+  if (Membership === "waiting") return "waits for your choice";
   if (SharesWith !== "") return `uses the network of ${SharesWith}`;
   switch (Role) {
     case "owner":
       return Owner === host ? "stays the owner" : "becomes the owner";
     case "spare":
       return Owner === "" ? "spare: gets no clients" : `spare: clients use ${Owner}'s`;
+    case "idle":
+      return "is refused: it would idle";
     case "copy":
       return Owner === "" ? "answers beside other copies" : `answers beside ${Owner}'s`;
     case "own":
@@ -55,19 +57,20 @@ function dataLines({ Starts, Data, Unknown }: ServiceReport, room: number): stri
   return [Starts ? "-" : "(not examined)"];
 }
 
-function tableOf({ Services, Host }: DataReport, columns: number): string {
-  const withoutData = Services.map((one) => [one.Service, "", one.Owner || (one.OwnerLeft ? "a former host" : "-"), outcomeOf(one, Host)]);
+function tableOf(report: DataReport, columns: number): string {
+  const { Services } = report;
+  const withoutData = Services.map((one) => [
+    one.Service,
+    "",
+    one.Owner || (one.OwnerLeft ? "a former host" : "-"),
+    outcomeOf(one, report),
+  ]);
   const lines = table(HEADER, withoutData).split("\n");
   const room = columns - Math.max(...lines.map(({ length }) => length)) + "DATA".length;
   const rows = Services.flatMap((service, at) =>
     dataLines(service, room).map((data, line) => (line === 0 ? withoutData[at]!.with(1, data) : ["", data])),
   );
   return table(HEADER, rows);
-}
-
-function labelNote({ Service, Copies }: ServiceReport): string[] {
-  if (Copies === null) return [];
-  return [`${Service} has ${COPIES_LABEL}: "${Copies.Value}", from ${Copies.File || "its image, `extends` or `include`"}.`];
 }
 
 function moveNote({ Service, Role, OwnerLeft }: ServiceReport, { Project, Host }: DataReport): string[] {
@@ -88,8 +91,8 @@ export function reportText(report: DataReport, terminalColumns: number | undefin
   const { Project, Id, Host, Command, Explanation, Services } = report;
   const columns = Math.min(terminalColumns ?? COLUMNS_MAX, COLUMNS_MAX);
   const paragraphs = (texts: readonly string[]): string => texts.map((text) => wrapped(text, columns)).join("");
-  const heading = `Project ${Project} (${Id === "" ? "no id" : `id ${Id}`}) on host ${Host}, if you run \`${Command}\`:`;
-  const notes = [...Services.flatMap(labelNote), ...Services.flatMap((one) => moveNote(one, report)), ...readOnlyHint(report)];
+  const heading = `Project ${Project}${Id === "" ? "" : ` (id ${Id})`} on host ${Host}, if you run \`${Command}\`:`;
+  const notes = [...Services.flatMap((one) => moveNote(one, report)), ...readOnlyHint(report)];
   const body = Services.length > 0 ? tableOf(report, columns) : "No service would start.\n";
   return [paragraphs([heading, Explanation]), body, paragraphs(notes)].filter((part) => part !== "").join("\n");
 }

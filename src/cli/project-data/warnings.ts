@@ -1,10 +1,8 @@
-// Says where a preview may be wrong, and which labels have no effect. `compose` is always Compose's program with the project's options.
+// Says where a preview may be wrong. `compose` is always Compose's program with the project's options.
 import { shellWord } from "../../base/shell-word.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import type { Network } from "../compose/docker.ts";
-import { COPIES_LABEL } from "./copies-label.ts";
 import type { Missing } from "./mounts.ts";
-import type { DataReport } from "./report.ts";
 import type { StartingService } from "./request.ts";
 
 function remedyFor(kind: Missing["kind"], services: readonly string[], compose: string): string {
@@ -20,18 +18,6 @@ export function missingWarnings(services: readonly StartingService[], compose: s
     const users = [...new Set(same.map(({ service }) => service))];
     const what = `the ${kind === "container" ? "container" : "image"} ${name} isn't on this host, so its volumes are unknown`;
     return `${what}, and ${users.join(" and ")} may have more data: ${remedyFor(kind, users, compose)}, and this command again`;
-  });
-}
-
-/** One warning for each value of weft.copies that another one hides. */
-export function hiddenLabelWarnings({ Services }: DataReport): string[] {
-  return Services.flatMap(({ Service, Copies }) => {
-    if (Copies === null) return [];
-    const winner = Copies.File || "a file of `extends` or `include`";
-    return Copies.Hidden.map(
-      ({ Value, File }) =>
-        `${COPIES_LABEL}: "${Value}" of ${Service} in ${File} has no effect, because "${Copies.Value}" in ${winner} hides it: remove one of them`,
-    );
   });
 }
 

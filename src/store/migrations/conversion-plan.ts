@@ -27,7 +27,6 @@ export function migratePlan(stored: Json): Json {
   const { networks, guests } = stored;
   if (!Array.isArray(networks) || !Array.isArray(guests)) return stored;
   return {
-    identity: { id: "", whyNone: "", otherId: "" },
     keepsClosed: false,
     ...fromFirstFormat(stored),
     networks: withDefaults(networks, { changes: [] }),

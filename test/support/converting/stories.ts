@@ -181,7 +181,7 @@ export function convertingStories(suite: Suite): void {
     await expectSmallWorks(shop, "bridge");
   });
 
-  it("gives the project an id with --cluster, and keeps a password", async () => {
+  it("lets the project span the cluster with --cluster, and keeps a password", async () => {
     const shop = await small(
       "spread",
       SMALL.replace("depends_on", "cap_add: [NET_ADMIN], volumes: [/uploads], labels: { weft.domain: spread.example.com }, depends_on"),
@@ -191,15 +191,11 @@ export function convertingStories(suite: Suite): void {
     await shop.must(`${CONVERT} --cluster && weft service inspect spread/web`);
     await expectSmallWorks(shop, "weft");
     const { services, networks } = JSON.parse(await shop.must("docker compose config --format json"));
-    const id: string = networks.default.labels["weft-project-id"];
-    expect(id).toMatch(/^[a-z][a-z0-9]{11}$/);
     expect(networks.default.ipam.driver).toBe("weft");
-    expect(services.web.labels["weft.copies"]).toBe("false");
-    expect(services.db.labels).toBeUndefined();
+    expect(networks.default.labels).toBeUndefined();
+    expect([services.web.labels, services.db.labels]).toEqual([{ "weft.domain": "spread.example.com" }, undefined]);
     const converted = await shop.fingerprint();
-    expect(await shop.must(`${CONVERT} --cluster`)).toContain(
-      `is already converted. \`docker compose up -d\` applies new labels.\nThe project's id is ${id}.`,
-    );
+    expect(await shop.must(`${CONVERT} --cluster`)).toContain("is already converted. `docker compose up -d` applies new labels.");
     await shop.must("docker compose up -d web db");
     expect(await shop.fingerprint()).toBe(converted);
     expect(await host.must("weft project ls")).toMatch(/^spread .*1 password/m);
@@ -213,29 +209,13 @@ export function convertingStories(suite: Suite): void {
   const liveId = (project: StockProject): Promise<string> =>
     project.must(`docker network inspect -f '{{index .Labels "weft-project-id"}}' ${project.name}_default`);
 
-  it("gives an id to a project that spans the cluster, and puts it back after an update", async () => {
-    const shop = await small("older", SPANNING);
-    await shop.must("weft project convert --yes");
-    expect(await shop.must("cat compose.yaml")).not.toContain("weft-project-id");
+  it("puts a project's id back after an update", async () => {
+    const shop = await small("older", `${SPANNING}    labels: { weft-project-id: mine }\n`);
     const kept = await shop.kept();
-    const untouched = await shop.fingerprint();
-    expect(await shop.must("weft project convert --cluster --dry-run")).toMatch(/The files get the label `weft-project-id: \w{12}`/);
-    expect(await shop.fingerprint()).toBe(untouched);
-
-    const said = await shop.must(`${CONVERT} --cluster`);
-    const id = await liveId(shop);
-    expect(said).toContain(`Project older has its id, and works as before.`);
-    expect(await shop.must("cat compose.yaml")).toContain(`weft-project-id: ${id} # The same on all hosts.`);
-    expect(await shop.kept()).toEqual(kept);
-    await expectSmallWorks(shop, "weft");
-
-    const converted = await shop.fingerprint();
-    await shop.write("compose.yaml", SPANNING);
-    expect(await shop.must(`${CONVERT} --cluster`)).toContain("have its id again. Nothing was restarted.");
-    expect(await shop.fingerprint()).toBe(converted);
     await shop.write("compose.yaml", SMALL);
-    await shop.must(CONVERT);
-    expect(await shop.must("cat compose.yaml")).toContain(`weft-project-id: ${id} #`);
+    expect(await shop.must(CONVERT)).toContain("have the drivers of its networks again. Nothing was restarted.");
+    expect(await shop.must("cat compose.yaml")).toContain("weft-project-id: mine");
+    expect(await shop.kept()).toEqual(kept);
     await shop.must(UNDO);
     expect(await shop.must("cat compose.yaml; echo .")).toBe(`${SMALL}.`);
   });
@@ -243,7 +223,7 @@ export function convertingStories(suite: Suite): void {
   it("applies an id that the user has typed, and refuses an invalid one", async () => {
     const shop = await small("typed", SPANNING);
     await shop.write("compose.yaml", `${SPANNING}    labels: [weft-project-id=my shop]\n`);
-    expect(await expectRefused(shop, `${CONVERT} --cluster`)).toContain('has the invalid weft-project-id "my shop"');
+    expect(await expectRefused(shop, `${CONVERT} --cluster`)).toContain('invalid weft-project-id "my shop"');
     await shop.write("compose.yaml", `${SPANNING}    labels: [weft-project-id=my-shop]\n`);
     const files = await shop.files();
     expect(await shop.must(`${CONVERT} --cluster`)).toContain("typed_default: the label weft-project-id: not set -> my-shop");
@@ -252,15 +232,15 @@ export function convertingStories(suite: Suite): void {
     await expectSmallWorks(shop, "weft");
   });
 
-  it.each([
-    ["written", ""],
-    ["typed", "    labels: { weft-project-id: mine }\n"],
-  ])("goes back to a network without the %s id if the project fails with it", async (_, line) => {
+  it("goes back to a network without the id if the project fails with it", async () => {
     const needsRouter = `init: true, command: "sh -c 'ping -c 1 -W 2 192.0.2.254 && exec serve 80'", depends_on`;
     const file = SPANNING.replace("depends_on", needsRouter);
     const shop = await small("failing", file);
     await expect.poll(() => host.lan.visit(`http://${host.address}:8080/`), SOON).toBe("hello 200");
-    await shop.write("compose.yaml", file.replace("depends_on", 'labels: { weft.egress: "db:6379" }, depends_on') + line);
+    await shop.write(
+      "compose.yaml",
+      `${file.replace("depends_on", 'labels: { weft.egress: "db:6379" }, depends_on')}    labels: { weft-project-id: mine }\n`,
+    );
     const files = await shop.files();
     expect((await shop.type(`${CONVERT} --cluster --timeout 25s`)).output).toContain("is back in its previous state, and works");
     expect(await liveId(shop)).toBe("");

@@ -1,28 +1,29 @@
-// A project's folder, with stand-ins for all that `weft project data` asks: Compose, Docker's API and the daemon. Each gives the answer
+// A project's folder, with stand-ins for all that `weft project data` and `share` ask: Compose, Docker's API and the daemon. Each gives the answer
 // that the test has set. test/nightly/projects-ids.test.ts has the real ones.
 import { once } from "node:events";
 import { mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { Server, ServerCredentials, type sendUnaryData } from "@grpc/grpc-js";
+import { Server, ServerCredentials, type sendUnaryData, status } from "@grpc/grpc-js";
 import { onTestFinished } from "vitest";
+import type { DescribeProjectResponse } from "../../../src/api/generated/weft/v1/DescribeProjectResponse.ts";
 import type { PreviewDataRequest__Output } from "../../../src/api/generated/weft/v1/PreviewDataRequest.ts";
 import type { PreviewDataResponse } from "../../../src/api/generated/weft/v1/PreviewDataResponse.ts";
+import type { PreviewShareResponse } from "../../../src/api/generated/weft/v1/PreviewShareResponse.ts";
 import { SERVICES } from "../../../src/api/proto.ts";
 import type { Container, Network } from "../../../src/cli/compose/docker.ts";
 import { VERSION } from "../../../src/config/defaults.ts";
 import { type CliResult, cli } from "../cli.ts";
 import { temporaryFolder } from "../folders.ts";
 
-/** Answers `docker context inspect` and `docker compose`. A file from standard input asks for the values of variables. */
+/** Answers `docker context inspect` and `docker compose`. */
 const DOCKER = `#!/bin/sh
 here=\${0%/*}
 [ "$1" = context ] && exec /bin/echo "unix://$here/docker.sock"
 [ -e "$here/config.json" ] || exit 1
 [ "$2" = version ] && exec /bin/echo 2.40.3
 echo "$*" >> "$here/calls"
-case "$*" in *"--file -"*) exec /bin/cat "$here/variables.json" ;; esac
 exec /bin/cat "$here/config.json"
 `;
 
@@ -36,6 +37,11 @@ export class PreviewBench {
   readonly networks: Network[] = [];
   readonly requests: PreviewDataRequest__Output[] = [];
   answer: PreviewDataResponse = { host: "b" };
+  /** Null: the daemon lacks the call. */
+  sharing: PreviewShareResponse | null = {};
+  layout: DescribeProjectResponse = {};
+  /** The names in the calls of Share. */
+  readonly shared: string[] = [];
 
   /** Everything ends with the test. */
   static async start(): Promise<PreviewBench> {
@@ -74,7 +80,14 @@ export class PreviewBench {
       this.requests.push(request);
       done(null, this.answer);
     };
-    server.addService(SERVICES.project, { PreviewData });
+    const PreviewShare = (_: unknown, done: sendUnaryData<PreviewShareResponse>): void =>
+      this.sharing === null ? done({ code: status.UNIMPLEMENTED }) : done(null, this.sharing);
+    const Describe = (_: unknown, done: sendUnaryData<DescribeProjectResponse>): void => done(null, this.layout);
+    const Share = ({ request }: { request: { name: string } }, done: sendUnaryData<object>): void => {
+      this.shared.push(request.name);
+      done(null, {});
+    };
+    server.addService(SERVICES.project, { PreviewData, PreviewShare, Describe, Share });
     server.addService(SERVICES.node, { Version: (_: unknown, done: sendUnaryData<object>) => done(null, { version: VERSION }) });
     await promisify(server.bindAsync.bind(server))(`unix:${this.#programs}/weft.sock`, ServerCredentials.createInsecure());
     onTestFinished(() => server.forceShutdown());
@@ -85,11 +98,6 @@ export class PreviewBench {
     writeFileSync(join(this.#programs, "config.json"), JSON.stringify({ name: "shop", ...config }));
   }
 
-  /** Sets what Compose makes of the first text with variables. */
-  interpolatesTo(value: string): void {
-    writeFileSync(join(this.#programs, "variables.json"), JSON.stringify({ services: { asking: { environment: { TEXT_0: value } } } }));
-  }
-
   /** The arguments of the first `docker compose config`, with "." for the folder. */
   get firstComposeCall(): string {
     return readFileSync(join(this.#programs, "calls"), "utf8").split("\n")[0]!.replaceAll(this.folder, ".");
@@ -97,6 +105,11 @@ export class PreviewBench {
 
   /** Runs `weft project data`. */
   run(...words: readonly string[]): Promise<CliResult> {
-    return cli(["project", "data", ...words], { socketPath: join(this.#programs, "weft.sock"), env: { PATH: this.#programs } });
+    return this.project("data", ...words);
+  }
+
+  /** Runs a subcommand of `weft project`. */
+  project(...words: readonly string[]): Promise<CliResult> {
+    return cli(["project", ...words], { socketPath: join(this.#programs, "weft.sock"), env: { PATH: this.#programs } });
   }
 }

@@ -45,9 +45,15 @@ it("has the cluster's id in JSON", async () => {
 it("stores a choice before the host joins a cluster", async () => {
   expect(await weft("project separate shop")).toBe("Project shop is separate on this host.");
   expect(await weft("project ls")).toMatch(/ separate here$/);
-  expect(JSON.parse(await weft("project share --format json shop"))).toEqual({ Project: "shop", Sharing: "shared" });
+  expect(JSON.parse(await weft("project share --format json shop"))).toEqual({
+    Project: "shop",
+    Sharing: "shared",
+    Spares: [],
+    Files: [],
+    Services: [],
+  });
   expect(await weft("project ls --format {{.Sharing}}")).toBe("shared");
-  expect(await weft("project share shoe")).toContain("project shoe not found");
+  expect(await weft("project share shoe")).toContain("warning: no host has started a project shoe yet");
 });
 
 it("moves nothing without a cluster", async () => {

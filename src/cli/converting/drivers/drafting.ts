@@ -2,7 +2,6 @@
 
 import { basename } from "node:path";
 import { forbidden, WeftError } from "../../../base/errors.ts";
-import { ID_LABEL } from "../../../records/project-ids.ts";
 import type { Resolved } from "../../compose/compose.ts";
 import { type Config, networksIn } from "../../compose/config.ts";
 import { type Amendment, amendment, type Draft, judged } from "../../compose/drafts.ts";
@@ -14,7 +13,7 @@ import type { Target } from "../../compose/targets.ts";
 import { UsageError } from "../../errors.ts";
 import { type FileEdits, withAmendment } from "./edits.ts";
 import { withoutDrivers } from "./removal.ts";
-import { COPIES, driverSettings, hasDrivers, hasSetting, MASQUERADE, type WantedDrivers, withOneIdComment } from "./settings.ts";
+import { driverSettings, hasDrivers, hasSetting, MASQUERADE, type WantedDrivers } from "./settings.ts";
 
 export interface Drafting {
   readonly resolved: Resolved;
@@ -26,8 +25,6 @@ export interface Drafting {
   readonly optional: readonly Setting[];
   /** The keys of the networks that must lose the `weft.ports.masquerade` that converting has added. */
   readonly unmasqueraded: readonly string[];
-  /** The services that must lose the `weft.copies` that converting has added. */
-  readonly unowned: readonly string[];
   readonly edits: readonly FileEdits[];
   /** Asks whether Weft may edit a file that git tracks. */
   mayEdit(target: Target): Promise<boolean>;
@@ -67,9 +64,8 @@ function removals({ resolved, targets, wanted, edits }: Drafting): Candidate[] {
 }
 
 /** Returns the texts of the files that lose settings which converting has added earlier. */
-function withoutRetracted({ edits, unmasqueraded, unowned }: Drafting): Record<string, string> {
-  const isRetracted = (path: readonly string[]): boolean =>
-    (path.at(-1) === MASQUERADE && unmasqueraded.includes(path[1]!)) || (path.at(-1) === COPIES && unowned.includes(path[1]!));
+function withoutRetracted({ edits, unmasqueraded }: Drafting): Record<string, string> {
+  const isRetracted = (path: readonly string[]): boolean => path.at(-1) === MASQUERADE && unmasqueraded.includes(path[1]!);
   const texts = edits.flatMap(({ path, written }) => {
     const leaving = written.filter((one) => isRetracted(one.path));
     return leaving.length === 0 ? [] : [[path, withoutSettings(basename(path), readText(path)!, leaving as Written[])]];
@@ -93,7 +89,7 @@ async function lackingIn(target: Target, drafting: Drafting): Promise<Setting[]>
     compose.isFirst && target.path !== files[0] ? new Set(all.flatMap(([path]) => (path[0] === "networks" ? path[1]! : []))) : [];
   const isDefined = (key: string): boolean => ownValue(target.path, readText(target.path) ?? "", ["networks", key]) !== undefined;
   const whole = [...keys].filter((key) => !isDefined(key)).map((key): Setting => [["networks", key], networksIn(config).get(key)]);
-  return [...whole, ...withOneIdComment(all)];
+  return [...whole, ...all];
 }
 
 function addition(target: Target, drafting: Drafting): Candidate {
@@ -112,21 +108,17 @@ function addition(target: Target, drafting: Drafting): Candidate {
 }
 
 /** The change if no file needs new settings. */
-async function withoutAdditions(drafting: Drafting): Promise<Change> {
-  const { resolved, edits } = drafting;
-  const draft: Draft = { files: resolved.compose.invocation.files, texts: withoutRetracted({ ...drafting, unmasqueraded: [] }) };
-  const config = Object.keys(draft.texts).length === 0 ? resolved.config : await judged(resolved, draft);
-  return { ...draft, config, amendment: null, edits };
+function withoutAdditions({ resolved: { compose, config }, edits }: Drafting): Change {
+  return { files: compose.invocation.files, texts: {}, config, amendment: null, edits };
 }
 
 /** Throws NoConsent, or an error that says what Compose has objected to. */
 export async function draftChange(drafting: Drafting): Promise<Change> {
   const { resolved, targets, wanted } = drafting;
   const { compose, config } = resolved;
-  const ids = drafting.settings.filter(([path]) => path.at(-1) === ID_LABEL);
   const drivers = driverSettings(config, wanted);
   const goesBack = [...wanted.values()].some(({ driver }) => driver !== "weft");
-  if (wanted.size === 0 || (goesBack && drivers.length === 0)) return await withoutAdditions(drafting);
+  if (wanted.size === 0 || (goesBack && drivers.length === 0)) return withoutAdditions(drafting);
   const declined = new Set<Target>();
   const objections: string[] = [];
   for (const { tracked, draft } of [...(goesBack ? removals(drafting) : []), ...targets.map((one) => addition(one, drafting))]) {
@@ -135,7 +127,6 @@ export async function draftChange(drafting: Drafting): Promise<Change> {
       if (change === null || Object.keys(change.texts).length === 0) continue;
       const next = await judged(resolved, change);
       if (!hasDrivers(next, config, wanted)) throw forbidden("another file sets the driver");
-      if (!ids.every((one) => hasSetting(next, one))) throw forbidden(`another file removes ${ID_LABEL}`);
       if (tracked === undefined || (await drafting.mayEdit(tracked))) return { ...change, config: next };
       declined.add(tracked);
     } catch (error) {
@@ -144,7 +135,7 @@ export async function draftChange(drafting: Drafting): Promise<Change> {
     }
   }
   if (declined.size > 0 && targets.every(({ needsConsent }) => needsConsent)) throw new NoConsent();
-  if (drivers.length === 0 && drafting.settings.every((one) => hasSetting(config, one))) return await withoutAdditions(drafting);
+  if (drivers.length === 0 && drafting.settings.every((one) => hasSetting(config, one))) return withoutAdditions(drafting);
   const name = basename(targets.at(-1)?.path ?? compose.invocation.files[0]!);
   throw forbidden(`Weft can't amend ${name}: ${objections.at(-1) ?? "it is read-only"}`);
 }

@@ -15,7 +15,7 @@ import { scheduledJobs } from "../../compose/profiles.ts";
 import { PLACEHOLDER } from "../../compose/targets.ts";
 import { documentsOf } from "../../compose/without-compose.ts";
 import { type FileEdits, hashOf } from "./edits.ts";
-import { downgradeSetting, driverSettings, idSetting, masqueradeSetting, type WantedDrivers } from "./settings.ts";
+import { driverSettings, idSetting, masqueradeSetting, type WantedDrivers } from "./settings.ts";
 
 export interface Removal {
   readonly invocation: Invocation;
@@ -24,11 +24,17 @@ export interface Removal {
   readonly edits: readonly FileEdits[];
 }
 
+/** Weft 0.7.0 wrote an id and `weft.copies` with these comments, and files keep them. */
+const ID_COMMENT = "The same on all hosts. A staging copy needs another id.";
+const COPIES_COMMENT = "Only needed by Weft 0.6. Change it here to get real copies.";
+
+const copiesSetting = (service: string): Setting => [["services", service, "labels", "weft.copies"], "false", COPIES_COMMENT];
+
 /** The ids of the networks that leave the cluster. */
 function leavingIds({ config, wanted }: Removal): Setting[] {
-  return [...networksIn(config)].flatMap(([key, { ipam, labels }]) => {
+  return [...networksIn(config)].flatMap(([key, { ipam, labels }]): Setting[] => {
     const id = labels?.[ID_LABEL];
-    return id && wanted.has(key) && ipam?.driver === "weft" ? [idSetting(key, id)] : [];
+    return id && wanted.has(key) && ipam?.driver === "weft" ? [[idSetting(key, id)[0], id, ID_COMMENT]] : [];
   });
 }
 
@@ -44,7 +50,7 @@ function unrecorded(removal: Removal): Setting[] {
   if (!hasOnlyGotId) return [...drivers, ...ids];
   const leavesCluster = drivers.some(([path]) => path.includes("ipam"));
   const bridges = [...wanted].flatMap(([key, { driver }]) => (driver === BRIDGE.driver ? key : []));
-  const owners = leavesCluster ? Object.keys(config.services).map(downgradeSetting) : [];
+  const owners = leavesCluster ? Object.keys(config.services).map(copiesSetting) : [];
   return [...drivers, ...ids, ...bridges.map(masqueradeSetting), ...owners];
 }
 

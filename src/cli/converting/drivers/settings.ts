@@ -5,31 +5,15 @@ import type { Setting } from "../../compose/editing/set.ts";
 import { valueAt } from "../../compose/editing/values.ts";
 
 export const MASQUERADE = "weft.ports.masquerade";
-export const COPIES = "weft.copies";
-
-const ID_COMMENT = "The same on all hosts. A staging copy needs another id.";
-const DOWNGRADE_COMMENT = "Only needed by Weft 0.6. Change it here to get real copies.";
 
 /** The drivers that networks are to get, by their keys in the files. */
 export type WantedDrivers = ReadonlyMap<string, Drivers>;
 
 export const masqueradeSetting = (key: string): Setting => [["networks", key, "driver_opts", MASQUERADE], "true"];
-export const ownerSetting = (service: string): Setting => [["services", service, "labels", COPIES], "false"];
-/** The same label, in a project with an id. */
-export const downgradeSetting = (service: string): Setting => [ownerSetting(service)[0], "false", DOWNGRADE_COMMENT];
-export const idSetting = (key: string, id: string): Setting => [["networks", key, "labels", ID_LABEL], id, ID_COMMENT];
+export const idSetting = (key: string, id: string): Setting => [["networks", key, "labels", ID_LABEL], id];
 
-/** Keeps only the first comment for the id, which several networks may get. */
-export function withOneIdComment(settings: readonly Setting[]): Setting[] {
-  const first = settings.find(([, , comment]) => comment === ID_COMMENT);
-  return settings.map((one) => (one[2] === ID_COMMENT && one !== first ? [one[0], one[1]] : one));
-}
-
-/** Reports whether Compose's result has a value for the setting. An empty id counts as none. */
-export function hasSetting(config: Config, [path]: Setting): boolean {
-  const value = valueAt(config, path);
-  return path.at(-1) === ID_LABEL ? Boolean(value) : value !== undefined;
-}
+/** Reports whether Compose's result has a value for the setting. */
+export const hasSetting = (config: Config, [path]: Setting): boolean => valueAt(config, path) !== undefined;
 
 /** The settings that give networks these drivers. */
 export function driverSettings(config: Config, wanted: WantedDrivers): Setting[] {
@@ -47,4 +31,13 @@ export function hasDrivers(draft: Config, before: Config, wanted: WantedDrivers)
   return [...networksIn(before)].every(([key, old]) =>
     sameDrivers(driversOf(networksIn(draft).get(key)), wanted.get(key) ?? driversOf(old)),
   );
+}
+
+/** Returns what Compose will make of the files once their networks have these drivers. */
+export function withDrivers(config: Config, wanted: WantedDrivers): Config {
+  const changed = [...wanted].map(([key, { driver, ipam }]) => {
+    const defined = networksIn(config).get(key);
+    return [key, { ...defined, driver, ipam: { ...defined?.ipam, driver: ipam } }];
+  });
+  return { ...config, networks: { ...config.networks, ...Object.fromEntries(changed) } };
 }

@@ -6,14 +6,14 @@ import { parse } from "yaml";
 import type { Compose, Source } from "../../../../src/cli/compose/compose.ts";
 import { BRIDGE, type Config } from "../../../../src/cli/compose/config.ts";
 import { writeDraft } from "../../../../src/cli/compose/drafts.ts";
+import type { Setting } from "../../../../src/cli/compose/editing/set.ts";
 import { exists, readText, writeText } from "../../../../src/cli/compose/files.ts";
 import type { Invocation } from "../../../../src/cli/compose/invocation.ts";
 import { panelOf } from "../../../../src/cli/compose/project.ts";
 import { PLACEHOLDER, targetAt } from "../../../../src/cli/compose/targets.ts";
 import { type Drafting, draftChange, NoConsent } from "../../../../src/cli/converting/drivers/drafting.ts";
 import type { FileEdits } from "../../../../src/cli/converting/drivers/edits.ts";
-import { downgradeSetting, idSetting, masqueradeSetting, ownerSetting } from "../../../../src/cli/converting/drivers/settings.ts";
-import { hidingOwners } from "../../../../src/cli/converting/owners.ts";
+import { idSetting, masqueradeSetting } from "../../../../src/cli/converting/drivers/settings.ts";
 import { readPlan } from "../../../../src/cli/converting/plan.ts";
 import { container } from "../../../support/converting/answers.ts";
 import { temporaryFolder } from "../../../support/folders.ts";
@@ -70,7 +70,6 @@ describe("the files", () => {
       settings: [],
       optional: drivers === BRIDGE ? [] : [masqueradeSetting(key)],
       unmasqueraded: [],
-      unowned: [],
       edits,
       mayEdit: async () => false,
       ...more,
@@ -100,9 +99,11 @@ describe("the files", () => {
     expect(readText(main)).toBe(MAIN);
   });
 
-  describe("with an id", () => {
-    const WITH_ID: Partial<Drafting> = { settings: [idSetting("default", "k3"), downgradeSetting("web")] };
-    const ID_LINE = "weft-project-id: k3 # The same on all hosts. A staging copy needs another id.";
+  describe("with the id and the label that 0.7.0 wrote", () => {
+    const ID_COMMENT = "The same on all hosts. A staging copy needs another id.";
+    const ID: Setting = [["networks", "default", "labels", "weft-project-id"], "k3", ID_COMMENT];
+    const COPIES = ["services", "web", "labels", "weft.copies"];
+    const WITH_ID: Partial<Drafting> = { settings: [ID, [COPIES, "false", "Only needed by Weft 0.6. Change it here to get real copies."]] };
     const BLOCK = "services:\n  web:\n    image: nginx\n";
     const FLOW = "services:\r\n  web: { image: nginx } # mine\r\nnetworks: { default: { labels: { a: b } } }\r\n";
 
@@ -123,10 +124,10 @@ describe("the files", () => {
     });
 
     it.each([true, false])("lose both steps if the id came later, with a record of the first: %s", async (hasRecord) => {
-      await change([override], "default", CLUSTER, { settings: [ownerSetting("web")] });
+      await change([override], "default", CLUSTER, { settings: [[COPIES, "false"]] });
       if (!hasRecord) edits = [];
-      await change([override], "default", CLUSTER, { settings: [idSetting("default", "k3")], optional: [] });
-      expect(readText(override)).toContain(ID_LINE);
+      await change([override], "default", CLUSTER, { settings: [ID], optional: [] });
+      expect(readText(override)).toContain(`weft-project-id: k3 # ${ID_COMMENT}`);
       await change([override], "default", BRIDGE);
       expect(readText(override)).toBe(PLACEHOLDER);
     });
@@ -137,25 +138,6 @@ describe("the files", () => {
       await change([main], "default", CLUSTER, { settings: [idSetting("default", "mine")] });
       await change([main], "default", BRIDGE);
       expect(readText(main)).toBe(text);
-    });
-
-    it("get it in place of an empty one, and its comment once", async () => {
-      writeFileSync(main, `${MAIN}networks:\n  default:\n    labels:\n      weft-project-id: ""\n  back: {}\n`);
-      const config = await change([main], "default", CLUSTER, { settings: [idSetting("default", "k3"), idSetting("back", "k3")] });
-      expect(config.networks?.default?.labels).toEqual({ "weft-project-id": "k3" });
-      expect(config.networks?.back?.labels).toEqual({ "weft-project-id": "k3" });
-      expect(readText(main)!.match(/#/g)).toHaveLength(1);
-    });
-
-    it("lose a weft.copies that hides the user's own", async () => {
-      await change([override], "default", CLUSTER, WITH_ID);
-      expect(hidingOwners([main, override], edits)).toEqual([]);
-      writeFileSync(main, "services:\n  web: { labels: [weft.copies=true] }\n");
-      expect(hidingOwners([main, override], edits)).toEqual(["web"]);
-      await change([override], "default", CLUSTER, { wanted: new Map(), optional: [], unowned: ["web"] });
-      expect(readText(override)).not.toMatch(/services|Weft 0.6/);
-      expect(readText(override)).toContain(ID_LINE);
-      expect(hidingOwners([main, override], edits)).toEqual([]);
     });
   });
 
@@ -236,6 +218,18 @@ describe("the plan", () => {
     expect(readPlan(path)).toBeNull();
     writeFileSync(path, '{"format": 1');
     expect(() => readPlan(path)).toThrow("an interrupted conversion has left");
+  });
+
+  it("reads one of 0.7.0, which has an id", () => {
+    const path = join(temporaryFolder(), "plan.json");
+    const drivers = { driver: "weft", ipam: "weft" };
+    const network = { id: "1", key: "default", name: "shop_default", from: drivers, to: drivers, subnets: [], changes: [] };
+    const side = (text: string): object => ({ files: ["/a"], texts: { "/a": text }, previous: null, conversion: null });
+    const kept = { format: 2, goal: "cluster", digest: "d", keepsClosed: true, containers: [], guests: [], found: { "/a": "old" } };
+    const plan = { ...kept, to: side("new"), from: side("old") };
+    const networks = [{ ...network, idChange: "the label weft-project-id: not set -> k3" }];
+    writeFileSync(path, JSON.stringify({ ...plan, networks, identity: { id: "k3", whyNone: "", otherId: "" } }));
+    expect(readPlan(path)).toEqual({ ...plan, networks: [network] });
   });
 
   it("reads one of 0.6.0", () => {

@@ -1,7 +1,8 @@
 // What a conversion touches. test/support/converting has the whole command with real Dockers.
 import { describe, expect, it } from "vitest";
-import type { Config } from "../../../../src/cli/compose/config.ts";
+import { apartFromWeft, type Config } from "../../../../src/cli/compose/config.ts";
 import { type Container, type Network, nameOf } from "../../../../src/cli/compose/docker.ts";
+import { hasOnlyWeftSettings } from "../../../../src/cli/compose/without-compose.ts";
 import { byHand } from "../../../../src/cli/converting/refusal.ts";
 import { type Scope, scopeOf } from "../../../../src/cli/converting/scope.ts";
 import { type Goal, plainWish } from "../../../../src/cli/converting/wish.ts";
@@ -55,6 +56,34 @@ describe("the networks", () => {
   it("take the stopped containers of others along", () => {
     const guest = container("app", { project: "wiki", status: "exited" });
     expect(scope({ others: [guest] })).toMatchObject({ guests: [guest], held: [] });
+  });
+});
+
+describe("with --cluster, a network that has both drivers", () => {
+  const SPANNING = { driver: "weft", ipam: { driver: "weft" } };
+  const TYPED = { ...SPANNING, labels: { "weft-project-id": "mine" } };
+  const live = network("default", { Driver: "weft", IPAM: { Driver: "weft", Config: [] } });
+  const withId = { ...live, Labels: { ...live.Labels, ...TYPED.labels } };
+  const scopeFor = (defined: object, one: Network): Scope =>
+    scope({ goal: "cluster", networks: [one], config: { networks: { default: defined } } });
+
+  it("is recreated for an id that the user has typed", () => {
+    expect(scopeFor(TYPED, live).networks).toMatchObject([{ changes: ["the label weft-project-id: not set -> mine"] }]);
+    expect(scopeFor(TYPED, live).containers.map(nameOf)).toEqual(["shop-web-1"]);
+  });
+
+  it("neither gets an id nor loses one", () => {
+    expect([scopeFor(SPANNING, live), scopeFor(SPANNING, withId), scopeFor(TYPED, withId)].flatMap((one) => one.networks)).toEqual([]);
+  });
+
+  it("gets no other setting", () => {
+    const { obstacles } = scopeFor({ ...TYPED, driver_opts: { "weft.gateway": "true" } }, live);
+    expect(obstacles).toEqual([expect.stringContaining("(weft.gateway: not set -> true)")]);
+  });
+
+  it("has its id among Weft's settings", () => {
+    expect(apartFromWeft({ services: { web: {} }, networks: { default: TYPED } })).toBe(apartFromWeft({ services: { web: {} } }));
+    expect(hasOnlyWeftSettings([["override.yaml", Buffer.from("networks: { default: { labels: [weft-project-id=mine] } }")]])).toBe(true);
   });
 });
 

@@ -57,6 +57,7 @@ describe("a preview", () => {
     [{ role: "owner" }, "- +becomes the owner"],
     [{ role: "owner", owner: "b" }, "b +stays the owner"],
     [{ role: "spare", ownerLeft: true }, "a former host +spare: gets no clients"],
+    [{ role: "idle", owner: "a" }, "a +is refused: it would idle"],
     [{ role: "copy", owner: "a" }, "a +answers beside a's"],
     [{ role: "own", owner: "a" }, "a +only answers on this host"],
     [{ role: "remote", owner: "a" }, "a +isn't started; clients use a's"],
@@ -67,6 +68,11 @@ describe("a preview", () => {
     const { stdout } = await bench.run();
     expect(stdout).toMatch(new RegExp(`^web .* ${words}$`, "m"));
     expect(stdout).not.toContain(":ro");
+  });
+
+  it("doesn't claim that a service answers while the host has to choose", async () => {
+    bench.answer = { host: "b", membership: "waiting", services: [{ name: "web", role: "own" }] };
+    expect((await bench.run()).stdout).toMatch(/^web .* waits for your choice$/m);
   });
 
   it("names the command for some services", async () => {
@@ -153,35 +159,10 @@ describe("a preview", () => {
     expect((await bench.run()).stderr).toBe("");
   });
 
-  describe("with the label weft.copies", () => {
-    beforeEach(() => {
-      bench.resolvesTo({ services: { web: { ...WEB, labels: { "weft.copies": "false" } } } });
-      answerWith({ name: "web", owner: "a", role: "spare" });
-    });
-
-    it.each(['{ weft.copies: "false" }', '["weft.copies=false"]', '!override { weft.copies: "false" }'])(
-      "names both files if the override has %s",
-      async (labels) => {
-        writeFileSync("compose.yaml", "services: { web: { labels: { weft.copies: true } } }\n");
-        writeFileSync("compose.override.yaml", `services: { web: { labels: ${labels} } }\n`);
-        const { stdout, stderr } = await bench.run();
-        expect(stdout).toContain('web has weft.copies: "false", from compose.override.yaml.');
-        expect(stderr).toContain(
-          'weft.copies: "true" of web in compose.yaml has no effect, because "false" in compose.override.yaml hides it',
-        );
-      },
-    );
-
-    it("doesn't warn of the same value from a variable", async () => {
-      writeFileSync("compose.yaml", 'services: { web: { labels: { weft.copies: "$COPIES" } } }\n');
-      writeFileSync("compose.override.yaml", 'services: { web: { labels: { weft.copies: "false" } } }\n');
-      bench.interpolatesTo("false");
-      expect((await bench.run()).stderr).toBe("");
-    });
-
-    it("names no file that doesn't set it", async () => {
-      expect((await bench.run()).stdout).toContain('web has weft.copies: "false", from its image, `extends` or `include`.');
-    });
+  it("has the label weft.copies in JSON", async () => {
+    bench.resolvesTo({ services: { web: { ...WEB, labels: { "weft.copies": "true" } } } });
+    answerWith({ name: "web", owner: "a", role: "copy" });
+    expect((await bench.run("--format", "{{range .Services}}{{.Copies.Value}}{{end}}")).stdout).toBe("true\n");
   });
 
   it.each([
