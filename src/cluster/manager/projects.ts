@@ -72,7 +72,7 @@ function checkProject({ name, role }: NodeRow, key: string, row: Json): void {
 
 function checkClaim(ledger: Ledger, { id, name }: NodeRow, key: string, row: Json): void {
   const project = checked(key, () => projectIn(key));
-  if (key !== claimKey(project, id) || (row !== null && checked(key, () => readClaim(row)).node !== id))
+  if (key !== claimKey(project, id) || (row !== null && checked(key, () => readClaim(ledger.replica.migrated(key, row))).node !== id))
     throw forbidden(`host ${name} can only write its own claims, not ${key}`);
   if (row === null) return;
   if (project.length > 255 || JSON.stringify(row).length > CLAIM_LIMITS.bytes)
