@@ -35,10 +35,12 @@ export async function refreshProjects(context: Context, project: string, service
 /** Stores what follows from the containers and the rows as they are now. */
 export async function followSharing(context: Context): Promise<void> {
   for (const project of placedProjects(context)) {
-    if (isSettledMember(context, project)) {
-      const { host } = placementOf(context, project);
-      await changeSharing(context, project, (before) => asMember(before, context.cluster!.self!.id, host ?? before.host));
-    }
+    // An earlier change that is still being stored may end the membership.
+    await changeSharing(context, project, (before) =>
+      isSettledMember(context, project)
+        ? asMember(before, context.cluster!.self!.id, placementOf(context, project).host ?? before.host)
+        : before,
+    );
     if (sharingOf(context, project).replicas !== undefined)
       await changeSharing(context, project, (before) => withoutFormerReplicas(context, project, before));
   }
@@ -79,8 +81,11 @@ export async function chooseSharing(context: Context, project: string, choice: N
   const placement = placementOf(context, project);
   const node = context.cluster?.self?.id;
   const hasSites = placement.here !== null && placement.membership === "member" && isHome(placement, node!);
+  // The files of a project that is down may have changed, so its next start has to compare the ids.
+  const forgetsId = listedOf(context, project).length === 0 && (!placement.exists || placement.membership !== "member");
   await changeSharing(context, project, (before): Sharing => {
-    if (choice === "shared") return asMember(before, node, placement.host);
+    const { id: _id, ...withoutId } = before;
+    if (choice === "shared") return asMember(forgetsId ? withoutId : before, node, placement.host);
     const { own: _own, replicas: _replicas, node: _node, host: _host, ...rest } = before;
     return { ...rest, choice, ...(hasSites && { keepsVisitors: true }) };
   });

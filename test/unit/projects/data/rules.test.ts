@@ -42,6 +42,7 @@ const RULES: Readonly<Record<string, readonly Row[]>> = {
     ["another id counts as `separate`", `a id one, b id two, ${A}`, B, "a>a b>b"],
     ["also if the project has none", `b id two, ${A}`, B, "a>a b>b"],
     ["also after `share`", `a id one, ${SHARED}, b down, b id two`, B, "a>a b>b"],
+    ["also after `share` while it is down", `a id one, b id two, ${A}, ${B}, b down, b share`, B, "a>a b>b"],
     ["but a member can't get the project's first id", `${SHARED}, b down, b id two`, B, REFUSED],
     ["a member starts without a manager", `${SHARED}, b stop, a crash, b waits, b reboot, a reboot`, "b start", "a>a b>a"],
     ["a first start needs one", "a crash, b waits", B, REFUSED],
