@@ -125,6 +125,7 @@ export function placementFacts(context: PlacementContext, project: string): Plac
     others: claims.flatMap(({ claim: { names, data }, host }) => (names.length === 0 || !data ? [] : projectOnHost(host, data))),
     containers: ownContainers(context, project, survey.containers.get(project) ?? []),
     sharing: sharingOf(context, project),
+    isUpgrading: [...cluster.otherNodes()].some(awaitsUpgrade),
   };
 }
 

@@ -19,6 +19,8 @@ export interface PlacementFacts {
   /** Null: this host has no container of the project on the cluster's networks. */
   readonly containers: OwnContainers | null;
   readonly sharing: Sharing;
+  /** Whether any host of the cluster still runs the previous release. */
+  readonly isUpgrading: boolean;
 }
 
 export interface OwnPlacement extends ProjectOnHost {
@@ -35,7 +37,7 @@ export interface Placement extends ClusterProject {
   readonly here: OwnPlacement | null;
 }
 
-export function placementFrom({ row, seen, self, others, containers, sharing }: PlacementFacts): Placement {
+export function placementFrom({ row, seen, self, others, containers, sharing, isUpgrading }: PlacementFacts): Placement {
   const members = others.filter(({ membership }) => membership === "member");
   const stored = { exists: row !== undefined || members.length > 0, host: row?.host, owners: withNewest(row?.services ?? [], seen) };
   const id = members.find((one) => one.id !== undefined && isHome(stored, one.node))?.id ?? row?.id;
@@ -47,8 +49,9 @@ export function placementFrom({ row, seen, self, others, containers, sharing }: 
   const placement: Placement = { ...stored, id, owners, others, membership, here: null };
   if (containers === null) return placement;
 
-  // An id changes the rules of the previous release.
-  const givesId = membership === "member" && isHome(placement, self.node) && !members.some(({ awaitsUpgrade }) => awaitsUpgrade);
+  // A new id changes the rules of the previous release, also on hosts on which the project is down.
+  const isTooEarly = isUpgrading && stored.exists && sharing.id !== id;
+  const givesId = membership === "member" && isHome(placement, self.node) && !isTooEarly;
   const facts: RoleFacts = { self: part, members, owners, sharing };
   const claimed: ClaimedData = {
     membership,

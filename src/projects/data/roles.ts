@@ -43,5 +43,6 @@ export function answersForOthers(entry: Ownership | undefined, service: string, 
   const copy = part?.copies.get(service);
   if (copy?.role === "own" || copy?.role === "spare") return false;
   if (entry === undefined || (copy?.copies === "true" && entry.copies === "true")) return true;
-  return copy?.role === "copy" && part!.mayDeploy;
+  // Any other host only has a say where labels ask for load balancing.
+  return copy?.role === "copy" && (part!.mayDeploy || entry.copies === "implied");
 }

@@ -27,6 +27,7 @@ const ROLES = new Map<Json | undefined, string>([
 function withRoles(claim: JsonObject): JsonObject {
   const unlisted = listIn(claim.names).map((name) => ({ name, ...(named(claim.copies, name) && { hasData: true }) }));
   const data: JsonObject = isObject(claim.data) ? claim.data : { services: unlisted };
+  if (!Array.isArray(data.services) || !data.services.every(isObject)) return claim;
   const own = listIn(data.own);
   const services = objectsIn(data.services).map((copy) => {
     const word = named(claim.copies, copy.name);
@@ -72,8 +73,9 @@ function choiceOf({ sharing, claim, row, node, isLaptop }: Stored): JsonObject {
 /** Services that seem to have no data count too, because a folder under /etc wasn't data. Docker's next list takes the others out. */
 function replicasOf({ sharing, claim, row }: Stored): Json[] {
   const answers = ({ role, copies, isLocal }: JsonObject): boolean => role !== "spare" && role !== "own" && copies !== "true" && !isLocal;
+  // With an id, only the label asked for copies.
   const hasAnswered = ({ name, copies, isReplicated }: JsonObject): boolean =>
-    (copies === "implied" || isReplicated === true) && Object.hasOwn(objectIn(sharing.domains), String(name));
+    row.id === undefined && (copies === "implied" || isReplicated === true) && Object.hasOwn(objectIn(sharing.domains), String(name));
   const copies = [
     ...objectsIn(objectIn(claim?.data).services).filter(answers),
     ...objectsIn(row.services).filter((entry) => hasAnswered(entry) && !named(objectIn(claim?.data).services, entry.name)),
@@ -96,7 +98,7 @@ function* ofProject(entries: Entries, project: string): Generator<Edit> {
 
   const before = entries.get(`sharing/${project}`);
   // Every earlier record has `uses`.
-  if (before === undefined ? claim === undefined : objectIn(before).uses === undefined) return;
+  if (before === undefined ? claim === undefined : !Array.isArray(objectIn(before).uses)) return;
   const sharing = objectIn(before);
   const node = objectIn(entries.get("cluster/self")).id;
   const facts = { sharing, claim, row: objectIn(entries.get(`${ROWS}owner/${project}`)), node, isLaptop: isLaptopIn(entries, node) };

@@ -146,7 +146,8 @@ export class DataStory {
     host.crash();
     const isUpgrade = version !== machine.version;
     const next = isUpgrade ? this.#newHost(name, version) : host;
-    const store = isUpgrade ? await upgradedStore(host.store) : (directory ?? host.store);
+    const stored = directory ?? host.store;
+    const store = isUpgrade ? await upgradedStore(stored) : stored;
     machine.on = await version.startControlled(next, this.cluster.world.random.bytes, store, false, { namespaces });
     machine.version = version;
     machine.compose.attach(machine.on);

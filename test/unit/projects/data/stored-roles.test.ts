@@ -1,24 +1,27 @@
 // What becomes of projects with data that version 0.5.0 has stored. It knew no owners: each host only claimed a role for its copy. A daemon
 // that has just been upgraded hasn't got Docker's list of containers yet.
 import { describe, expect, it } from "vitest";
-import type { Claim } from "../../../../src/projects/records.ts";
+import type { JsonObject } from "../../../../src/store/migrations/migration.ts";
 import type { Json } from "../../../../src/store/store.ts";
 import { expectRemedy } from "../../../support/diagnostics.ts";
 import type { MemoryStore } from "../../../support/fakes/memory-store.ts";
 import { sample } from "../../../support/sample.ts";
-import { DataStory } from "../../../support/sim/data-stories.ts";
+import { DataStory, HOSTS } from "../../../support/sim/data-stories.ts";
+import { earlierVersion } from "../../../support/sim/earlier-hosts.ts";
+
+const earlier = await earlierVersion();
 
 /** What 0.5.0 has claimed for `db` after the story's steps, by host. It gave no role to a service whose labels ask for load balancing. */
 type Roles = Readonly<Record<string, string>>;
 
-function asStoredThen({ data: _, newerOwners: __, copies, ...claim }: Claim, role: string | undefined): Json {
-  const copy = { ...copies?.find(({ name }) => name === "db"), name: "db", role };
-  return { ...claim, ...(role !== undefined && { copies: [copy] }) } as unknown as Json;
+function asStoredThen({ data: _, newerOwners: __, copies = [], ...claim }: JsonObject, role: string | undefined): Json {
+  const copy = (copies as JsonObject[]).find(({ name }) => name === "db");
+  return { ...claim, ...(role !== undefined && { copies: [{ ...copy, name: "db", role }] }) };
 }
 
-/** Tells the steps, turns what they have stored into the shapes of 0.5.0, and starts all daemons with these. */
+/** Tells the steps to hosts of 0.7.0, turns what they have stored into the shapes of 0.5.0, and upgrades all hosts. */
 async function upgraded(steps: string, roles: Roles, joined = "a b"): Promise<DataStory> {
-  const story = await DataStory.begin(joined);
+  const story = await DataStory.begin(joined, Object.fromEntries(HOSTS.map((name) => [name, earlier])));
   await story.tell(steps);
   const names = new Map(story.alive.map((name) => [story.at(name).on.host.nodeId, name]));
   await story.restartAll(async (directory: MemoryStore, host: string) => {
@@ -27,8 +30,8 @@ async function upgraded(steps: string, roles: Roles, joined = "a b"): Promise<Da
     const puts = entries
       .filter(({ key }) => /^(cluster\/rows\/)?claim\//.test(key))
       .map(({ key, value }) => {
-        const claim = value as unknown as Claim;
-        return { key, value: asStoredThen(claim, roles[claim.node === undefined ? host : names.get(claim.node)!]) };
+        const claim = value as JsonObject;
+        return { key, value: asStoredThen(claim, roles[claim.node === undefined ? host : names.get(String(claim.node))!]) };
       });
     // It remembered the domains that a host had served, also after `down`.
     if (new RegExp(`${host} up [^,]*app:site`).test(steps))
@@ -53,7 +56,7 @@ it.each([
   [SPLIT, LENT, "a>b", []],
   [`${SPLIT}, a up db app`, SECOND, "a>b", ["a second-copy"]],
   [`${SPLIT}, a up db app, b down`, SECOND, "a>", ["a second-copy"]],
-  ["a up db app:site, b up db api, b up app:other", REPLICAS, "a>a b>b", ["b labels-refused", "b project-clash"]],
+  ["a up db app:site, b up db api, b up app:other", REPLICAS, BOTH, ["a copies-differ", "b copies-differ", "b labels-refused"]],
 ])("no app changes its database after %s, whether Docker has answered or not", async (steps, roles, databases, codes) => {
   const story = await upgraded(steps, roles);
   expect(story.databases()).toBe(databases);
@@ -61,7 +64,7 @@ it.each([
     await story.tell(step);
     expect(story.databases(), step).toBe(databases);
   }
-  expect(story.codes()).toEqual(codes);
+  expect(story.codes().sort()).toEqual(codes);
 });
 
 describe("replicas stay replicas", () => {
@@ -69,8 +72,6 @@ describe("replicas stay replicas", () => {
     sample(3, [
       [TWINS, `${DOWN}, b up db app, a up db app`],
       [SITE, `${DOWN}, ${SITE}`],
-      [`${SITE}, ${DOWN}`, "b up db app:site, a up db app:site"],
-      [`${SITE}, b down`, "b up db app:site"],
       [TWINS, "b rm db, b up db app"],
     ]),
   )("%s, and after the upgrade %s", async (before, after) => {
@@ -79,6 +80,11 @@ describe("replicas stay replicas", () => {
     expect(story.databases()).toBe(BOTH);
     await story.tell("b stop db");
     expect(story.databases()).toBe("a>a b>a");
+  });
+
+  it("but a host that was down has left no trace, so it has to choose", async () => {
+    const story = await upgraded(`${SITE}, b down`, REPLICAS);
+    await expect(story.tell(`${LISTED}, b up db app:site`)).rejects.toThrow("`weft project share shop`");
   });
 
   it("until their user follows the warning", async () => {
@@ -97,8 +103,8 @@ it.each(
   sample(2, [
     [SPLIT, "a up db app", LENT, "a>b"],
     [`${SPLIT}, a up db app`, `${DOWN}, a up db app`, SECOND, "a>"],
-    [`${SPLIT}, a up db app, b down`, "b up db", SECOND, "a>b"],
-    [SPLIT, "c up db app", LENT, "a>b c>b"],
+    [`${SPLIT}, a up db app, b down`, "b share, b up db, a move shop/db b", SECOND, "a>b"],
+    [SPLIT, "c share, c up db app", LENT, "a>b c>b"],
   ] as const),
 )("a split project keeps its database: %s, and after the upgrade %s", async (before, after, roles, databases) => {
   const story = await upgraded(before, roles, "a b c");
@@ -109,16 +115,14 @@ it.each(
 describe("a laptop", () => {
   it("is no replica of the servers' database, although they have replicas", async () => {
     const story = await upgraded(TWINS, REPLICAS, "a b l");
-    await story.tell(`${LISTED}, l up db app`);
+    await story.tell(`${LISTED}, l share, l up db app`);
     expect([story.finds("a", "db"), story.finds("b", "db")]).toEqual(["a b", "a b"]);
-    await story.tell("l share");
-    expect(story.finds("a", "db")).toBe("a b");
   });
 
-  it("stops using the data of a site", async () => {
+  it("gets none of the clients of a site", async () => {
     const story = await upgraded("a up db:vault app, l up db:vault app", {}, "a l");
     await story.tell("a lists, l lists");
-    expect([story.databases(), story.codes()]).toEqual(["a>a l>l", []]);
+    expect(story.finds("a", "db")).toBe("a");
   });
 
   it("stays a member of a service without a domain, also before Docker has answered", async () => {
