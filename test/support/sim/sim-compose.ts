@@ -231,6 +231,11 @@ export class SimCompose {
     return this.#networks.get(project)?.driver;
   }
 
+  /** Weft's id of that network. */
+  networkOf(project: string): string | undefined {
+    return this.#networks.get(project)?.id;
+  }
+
   has(project: string): boolean {
     return this.#of(project).length > 0;
   }

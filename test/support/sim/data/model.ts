@@ -1,93 +1,79 @@
-// What the users of a story know: whose Compose file each host has, what they have done, and which data their apps have used.
+// What the users of a story know about the cluster's project: who has started it, who owns its data, and what each host's copy has to be.
 //
-// It follows from the steps and from what could be seen after each (sights.ts), and never asks Weft's rules. Each host has one volume for
-// `db`, so a host's name identifies the data. A reinstalled host gets new facts, and with them a new volume.
+// It follows from the steps and the three rules of docs/data-owners.md, and never asks Weft's code. Only where two hosts start at once, it
+// takes the winner from what could be seen (sights.ts).
+import assert from "node:assert/strict";
 import { HOSTS } from "../data-stories.ts";
-import { asksForCopies, type Container, domainsOf, runs, type Sight } from "./sights.ts";
+import { HostFacts, LAPTOP, MANAGER } from "./host-facts.ts";
+import { domainsOf } from "./sights.ts";
 
-export const MANAGER = "a";
-export const LAPTOP = "l";
+/** `free`: the cluster has no such project, so this host may start it. */
+export type Membership = "free" | "member" | "waiting" | "separate" | "other";
 
-export class HostFacts {
-  /** Hosts with different ones only have the project's name in common. */
-  deployment: string;
-  /** In the words of data-stories.ts. The first is `db`. */
-  file: readonly string[];
-  isJoined = false;
-  isAlive = true;
-  isCut = false;
-  isDrained = false;
-  /** Whether Docker hasn't answered its daemon yet. */
-  isSilent = false;
-  choice: "share" | "separate" | undefined;
-  /** The labels of its last container of `db`. Undefined: it has no volume. */
-  volume: Container["labels"] | undefined;
-  /** Whether that has been on the cluster's network. */
-  hasSpanned = false;
-  /** Whether its container has been there. */
-  isRecorded = false;
-  /** Whether its data is older than its time on the cluster's network. */
-  hasRunAlone = false;
-  /** Whether it has been brought up while that data clashed with the cluster's, and its user hasn't chosen `share` since. */
-  hasClashed = false;
-  /** Whether its containers have used the data of an owner on another host, or its user has asked for that. */
-  isBound = false;
-  /** Whether they have done so without a copy of their own, and whether the project has been up here without one at all. */
-  hasDepended = false;
-  hasLackedDb = false;
-  /** Whether its last command was `down`, as opposed to `rm`. */
-  isDown = false;
-  /** Whether they have used their own data although another host owned `db`. */
-  isApart = false;
-  /** Whether it has been the owner, and whether it has run a container with a domain since it last became that. */
-  hasOwned = false;
-  hasServedSite = false;
-  /** Whether it has done the manual's steps for a move, which the manager may not know yet. */
-  isHeir = false;
-  /** The site with data that it ran before it joined. */
-  brought: string | undefined;
-  /** The last one. For a host that is down, it says what Docker will have. */
-  sight: Sight | undefined;
+export interface Step {
+  readonly host: HostFacts;
+  readonly verb: string;
+  readonly words: readonly string[];
+}
 
-  constructor(deployment: string, file: readonly string[]) {
-    this.deployment = deployment;
-    this.file = file;
-  }
+interface Project {
+  /** The host that has started it first. */
+  readonly first: HostFacts;
+  id: string | undefined;
+  /** The first owner of `db`, and each that `move` has named since. */
+  readonly owners: HostFacts[];
+  /** The index of the newest of them that the manager has to know. After a restore, that may not be the last. */
+  stored: number;
+  /** Whether the owner's `db` has `weft.copies: "true"`. Undefined: the owner hasn't said so since the last move or restore. */
+  hasCopies: boolean | undefined;
+}
 
-  has(service: string): boolean {
-    return this.sight?.containers.has(service) ?? false;
-  }
-
-  get isUp(): boolean {
-    return (this.sight?.containers.size ?? 0) > 0;
-  }
+/** A backup of the cluster, or a snapshot of the manager's machine. */
+interface Saved {
+  /** As in `Project`. Undefined: there was none. */
+  readonly stored: number | undefined;
+  readonly inventory: string;
+  readonly manager: HostFacts;
 }
 
 export class Model {
-  readonly hosts: Map<string, HostFacts>;
-  /** As the manager last showed it. */
-  owner: string | undefined;
-  /** The facts of that host, also after it was reinstalled. */
-  ownerFacts: HostFacts | undefined;
-  /** The host that the last step has named as the owner. */
-  chosen: string | undefined;
+  readonly #hosts: Map<string, HostFacts>;
+  project: Project | undefined;
   /** Whether hosts may still be reconnecting, or may not have noticed that they can't. */
   isStirred = false;
-  /** Whether `move` has named a host that hasn't started `db` since. */
-  isAwaited = false;
-  /** Those that have been in a label on the cluster's network. */
+  /**
+   * The cluster's hosts, networks and services, and the hosts that claim the project's network. Only a backup that has them all is
+   * restored: hosts don't follow a manager that has lost one, and it removes a network without claims.
+   */
+  inventory = "";
+  readonly #saved = new Map<string, Saved>();
+  /** Those that have been in a member's label on the cluster's network. */
   readonly sharedDomains = new Set<string>();
 
-  constructor(hosts: Map<string, HostFacts>) {
-    this.hosts = hosts;
+  constructor(hosts: readonly HostFacts[]) {
+    this.#hosts = new Map(hosts.map((host) => [host.name, host]));
   }
 
   at(name: string): HostFacts {
-    return this.hosts.get(name)!;
+    return this.#hosts.get(name)!;
   }
 
-  named(test: (host: HostFacts, name: string) => boolean): string[] {
-    return HOSTS.filter((name) => test(this.at(name), name));
+  get hosts(): HostFacts[] {
+    return HOSTS.map((name) => this.at(name));
+  }
+
+  get owner(): HostFacts | undefined {
+    return this.project?.owners.at(-1);
+  }
+
+  /** Whether the manager has to know the last move. */
+  get isSure(): boolean {
+    return this.project === undefined || this.project.stored === this.project.owners.length - 1;
+  }
+
+  /** Whether all hosts are active and in touch, and know their containers. */
+  get isWhole(): boolean {
+    return this.hosts.every((host) => this.isCurrent(host) && !host.isDrained);
   }
 
   reaches(from: string, to: string): boolean {
@@ -95,129 +81,183 @@ export class Model {
   }
 
   /** Reports whether the host and the manager have had time to tell each other everything. */
-  isInTouch(name: string): boolean {
-    return !this.isStirred && this.at(name).isJoined && this.at(name).isAlive && this.reaches(name, MANAGER);
+  isInTouch(host: HostFacts): boolean {
+    return !this.isStirred && host.isJoined && host.isAlive && this.reaches(host.name, MANAGER);
   }
 
-  /** Reports whether the manager keeps the owners, and the host knows them and its own containers. */
-  isCurrent(name: string): boolean {
-    return this.isInTouch(name) && !this.at(name).isSilent;
+  isCurrent(host: HostFacts): boolean {
+    return this.isInTouch(host) && !host.isSilent;
   }
 
-  /** Call this before a step is taken. */
-  willDo(name: string, verb: string, words: readonly string[]): void {
-    const host = this.at(name);
-    if (verb === "up" && !host.isUp && words.some((word) => word.startsWith("db"))) host.isHeir = this.#mayInherit(name, words);
-    if (verb === "up" && !host.isUp && this.#clashes(name)) host.hasClashed = true;
+  /** The hosts that this one may take for the owner. */
+  ownersFor(host: HostFacts): HostFacts[] {
+    const { owners = [], stored = 0 } = this.project ?? {};
+    return owners.slice(Math.max(0, this.isInTouch(host) ? stored : Math.min(host.believes, stored)));
   }
 
-  /** Rule 3: data from before the join meets that of an owner. */
-  #clashes(name: string): boolean {
-    const { hasRunAlone, hasSpanned, choice } = this.at(name);
-    const isUndecided = hasRunAlone && !hasSpanned && choice === undefined;
-    const isSingle = this.named(({ volume }) => volume?.["weft.copies"] === "true").length === 0;
-    return isUndecided && isSingle && this.isCurrent(name) && this.owner !== undefined && this.owner !== name;
+  mayGoBackTo(kind: "backup" | "snapshot"): boolean {
+    return this.#saved.get(kind)?.inventory === this.inventory;
   }
 
-  /** Rule 2: the owner's container was removed. An older copy needs `move`, unless the rest of the owner's part is still up. */
-  #mayInherit(name: string, words: readonly string[]): boolean {
-    const owner = this.ownerFacts;
-    if (owner === undefined || name === LAPTOP || owner === this.at(name)) return false;
-    if (owner.hasServedSite && owner.deployment !== this.at(name).deployment) return false;
-    if (!owner.isJoined) return !this.at(name).isRecorded;
-    if (owner.has("db") && owner.sight!.spans) return false;
-    // After `down` everywhere, a plain `up` on a host that has used the owner's data is a restart.
-    if (owner.isDown && this.at(name).hasDepended && owner.deployment === this.at(name).deployment && words.length > 1) return false;
-    return !this.at(name).isRecorded || (owner.isUp && owner.sight!.spans);
+  /** Reports whether the host has the project's data, or has started it if there is none. */
+  isHome(host: HostFacts): boolean {
+    return host === (this.owner ?? this.project?.first);
+  }
+
+  /** Rules 1 and 2. */
+  membershipOf(host: HostFacts): Membership {
+    const { project } = this;
+    if (host.choice === "separate") return "separate";
+    if (project === undefined) return "free";
+    if (this.isHome(host) || (host.choice === "share" && project.first === (host.sharesWith ?? project.first))) return "member";
+    if (host.startedId !== undefined && host.startedId !== project.id) return "other";
+    return host === project.first ? "member" : "waiting";
+  }
+
+  /** Reports whether the host's containers are a part of the cluster's project now. After `share`, that takes another network. */
+  takesPart(host: HostFacts): boolean {
+    return this.membershipOf(host) === "member" && host.spans;
+  }
+
+  /** Reports whether the step creates a network with `ipam: { driver: weft }` on a host of the cluster. Call this before it is taken. */
+  createsNetwork({ host, verb }: Step): boolean {
+    return host.isJoined && (verb === "recreate" || (host.network === "none" ? verb === "up" : verb === "id"));
+  }
+
+  /** Call this before a step is taken. Returns the words of its refusal, if the manual demands one. */
+  willDo(step: Step): string | undefined {
+    const { host, verb, words } = step;
+    const { project } = this;
+    if (verb === "id") host.id = words[0];
+    const hasOtherId = project !== undefined && host.id !== undefined && host.id !== project.id && !this.isHome(host);
+    if (verb === "share" && hasOtherId && project.id !== undefined && host.isUp && host.network !== "bridge") return "another project";
+    if (!this.createsNetwork(step)) return undefined;
+    const isNewId = hasOtherId && host.id !== host.startedId && this.membershipOf(host) === "member";
+    if (isNewId && project.id === undefined) return "has no id in the cluster";
+    if (isNewId) host.choice = undefined;
+    host.startedId = host.id;
+    return this.membershipOf(host) === "waiting" ? "once you choose" : undefined;
   }
 
   /** Call this when a step has succeeded. */
-  did(name: string, verb: string, words: readonly string[]): void {
-    const host = this.at(name);
-    if (["join", "crash", "restart", "reboot", "reinstall", "cut", "mend"].includes(verb)) this.isStirred = true;
-    if (["restart", "reboot"].includes(verb)) host.isAlive = true;
+  did({ host, verb, words }: Step): void {
+    this.#followMachine(host, verb);
+    if (verb === "expel") this.at(words[0]!).isJoined = false;
+    if (verb === "drain" || verb === "activate") this.at(words[0]!).isDrained = verb === "drain";
+    if (verb === "share") this.#share(host);
+    if (verb === "separate") this.#separate(host);
+    if (verb === "move") this.#move(this.at(words[1]!));
+    if (verb === "forget") this.#remove(host);
+    if (verb === "backup" || verb === "snapshot")
+      this.#saved.set(verb, { stored: this.project?.stored, inventory: this.inventory, manager: { ...host } as HostFacts });
+    if (verb === "restore") host.isJoined = true;
+    if (verb === "rollback") Object.assign(host, this.#saved.get("snapshot")!.manager);
+    if (verb === "restore" || verb === "rollback") this.#goBack(this.#saved.get(verb === "restore" ? "backup" : "snapshot")!);
+    if (!host.isJoined && verb === "up") host.startedId = host.id;
+  }
+
+  #followMachine(host: HostFacts, verb: string): void {
+    if (["join", "crash", "restart", "reboot", "reinstall", "restore", "rollback", "cut", "mend"].includes(verb)) this.isStirred = true;
+    if (verb === "waits") this.isStirred = false;
     if (verb === "restart") host.isSilent = true;
     if (["lists", "reboot", "up", "bridge", "rm", "down", "recreate"].includes(verb)) host.isSilent = false;
-    if (["up", "bridge", "recreate", "down"].includes(verb)) host.isDown = verb === "down";
-    if (verb === "waits") this.isStirred = false;
-    if (verb === "join") host.isJoined = true;
-    if (verb === "crash") host.isAlive = false;
+    if (["restart", "reboot", "crash"].includes(verb)) host.isAlive = verb !== "crash";
     if (verb === "cut" || verb === "mend") host.isCut = verb === "cut";
-    if (verb === "drain" || verb === "activate") this.at(words[0]!).isDrained = verb === "drain";
-    if (verb === "expel") this.at(words[0]!).isJoined = false;
-    if (verb === "reinstall") this.hosts.set(name, new HostFacts(host.deployment, host.file));
-    if (verb === "share" || verb === "separate") this.#choose(host, verb);
-    if (verb === "move") this.#move(words[1]!);
+    if (verb === "join") host.isJoined = true;
+    if (verb !== "reinstall") return;
+    host.isJoined = false;
+    const fresh = new HostFacts(host.name, host.file);
+    fresh.isStranger = host.isStranger;
+    this.#hosts.set(host.name, fresh);
   }
 
-  #choose(host: HostFacts, choice: "share" | "separate"): void {
-    host.choice = choice;
-    host.isBound = choice === "share";
-    host.isApart = false;
-    host.hasClashed = false;
-    if (choice === "share") host.brought = undefined;
+  #share(host: HostFacts): void {
+    // The next start looks at the id of a host that joins while it is down.
+    if (!host.isUp && this.membershipOf(host) !== "member") host.startedId = undefined;
+    host.choice = "share";
+    host.sharesWith = this.project?.first;
+    host.brought = undefined;
   }
 
-  #move(to: string): void {
-    this.chosen = to;
-    this.isAwaited = true;
-    const former = this.ownerFacts;
-    if (former !== undefined && former !== this.at(to) && former.choice !== "separate") former.isBound = true;
+  #separate(host: HostFacts): void {
+    host.keepsVisitors ||= this.takesPart(host) && this.isHome(host);
+    host.isLeaving = host.spans;
+    host.choice = "separate";
   }
 
-  /** Call this with each host's new sight, before the invariants are checked. */
-  saw(name: string, sight: Sight): void {
-    this.at(name).sight = sight;
-    if (sight.spans) for (const domain of domainsOf(sight)) this.sharedDomains.add(domain);
+  /** Rule 3. */
+  #move(owner: HostFacts): void {
+    if (this.isSure && owner === this.owner) return;
+    // The manager may lose a move, but not a host's membership with it.
+    if (this.membershipOf(owner) !== "member") this.#saved.clear();
+    const project = this.project!;
+    project.stored = project.owners.push(owner) - 1;
+    project.hasCopies = undefined;
+  }
+
+  /** On a host with a copy of its own, `weft project rm` means that copy. */
+  #remove(manager: HostFacts): void {
+    if (!["separate", "other"].includes(this.membershipOf(manager))) this.#forget();
+    manager.choice = undefined;
+    manager.startedId = undefined;
+  }
+
+  #forget(): void {
+    this.project = undefined;
+    this.#saved.clear();
+    for (const host of this.hosts) {
+      host.believes = 0;
+      host.remembers = -1;
+    }
+  }
+
+  #goBack({ stored }: Saved): void {
+    if (stored === undefined) this.#forget();
+    else this.project = { ...this.project!, stored, hasCopies: undefined };
+    this.#saved.clear();
+  }
+
+  /** Call this when the hosts have their new sights, before the invariants are checked. */
+  follow(): void {
+    const starters = this.hosts.filter((host) => host.spans && this.membershipOf(host) === "free");
+    assert.ok(starters.length < 2, `1: both ${starters.map(({ name }) => name).join(" and ")} have started the project first`);
+    const [first] = starters;
+    if (first !== undefined) this.project = { first, id: first.id, owners: [], stored: -1, hasCopies: undefined };
+    const { project } = this;
+    if (project === undefined) return;
+    for (const host of this.hosts) if (this.takesPart(host)) for (const domain of domainsOf(host.sight)) this.sharedDomains.add(domain);
+    if (this.owner === undefined) this.#findFirstOwner(project);
+    if (this.hosts.some((host) => this.#isWitness(host) && host.remembers === project.owners.length - 1))
+      project.stored = project.owners.length - 1;
+    const home = this.owner ?? project.first;
+    if (!this.isSure || !this.isCurrent(home) || !this.takesPart(home) || !home.isUp) return;
+    if (home.has("db")) project.hasCopies = home.asksForCopies;
+    if (home.id === undefined || home.id === project.id) return;
+    project.id = home.id;
+    this.#saved.clear();
+  }
+
+  /** A laptop only gets the data of a project that it has started. */
+  #findFirstOwner(project: Project): void {
+    const holders = this.hosts.filter((host) => this.takesPart(host) && host.has("db") && (host.name !== LAPTOP || host === project.first));
+    const owner = holders.find(({ name }) => name === this.at(MANAGER).sight!.owner) ?? holders[0];
+    if (owner !== undefined) project.stored = project.owners.push(owner) - 1;
+  }
+
+  #isWitness(host: HostFacts): boolean {
+    return this.isCurrent(host) && host.name !== LAPTOP;
   }
 
   /** Call this after the invariants have been checked. */
   learn(): void {
-    const manager = this.at(MANAGER);
-    if (manager.isAlive) this.#learnOwner(manager.sight?.owner);
-    this.chosen = undefined;
-    if (this.ownerFacts?.has("db") && this.ownerFacts.sight!.spans) this.isAwaited = false;
-    for (const name of this.named(({ isAlive, sight }) => isAlive && sight !== undefined)) this.#learnOf(name, this.at(name));
-  }
-
-  #learnOwner(owner: string | undefined): void {
-    if (owner === this.owner) return;
-    this.owner = owner;
-    if (owner === undefined || owner === "") return;
-    if (this.ownerFacts !== undefined) this.ownerFacts.brought = undefined;
-    this.ownerFacts = this.at(owner);
-    this.ownerFacts.hasOwned = true;
-    this.ownerFacts.hasServedSite = false;
-    this.ownerFacts.isApart = false;
-    this.ownerFacts.isBound = this.ownerFacts.choice === "share";
-  }
-
-  #learnOf(name: string, host: HostFacts): void {
-    const sight = host.sight!;
-    const { db, owner, spans } = sight;
-    if (this.isCurrent(name)) host.isHeir = false;
-    if (this.isCurrent(name) && owner === name && sight.sites.some((site) => site.isOfCluster && site.backends.includes(name)))
-      host.hasServedSite = true;
-    host.isRecorded ||= spans && host.has("db");
-    if (runs(sight, "db")) {
-      host.volume = sight.containers.get("db")!.labels;
-      host.hasSpanned ||= spans;
-      host.hasRunAlone ||= !spans && !host.hasSpanned;
-      if (!host.isJoined && name !== MANAGER) host.brought ??= domainsOf(sight)[0];
+    const { stored = 0 } = this.project ?? {};
+    for (const host of this.hosts.filter(({ isAlive, sight }) => isAlive && sight !== undefined)) {
+      const isMember = this.membershipOf(host) === "member";
+      if (isMember && this.isInTouch(host)) this.#share(host);
+      if (!host.isJoined && host.name !== MANAGER) host.brought ??= domainsOf(host.sight)[0];
+      host.isLeaving &&= host.spans;
+      host.believes = this.isInTouch(host) ? stored : Math.min(host.believes, stored);
+      if (isMember && this.#isWitness(host)) host.remembers = Math.max(host.remembers, stored);
     }
-    host.hasLackedDb ||= host.isUp && !host.has("db");
-    if (!this.isCurrent(name) || !spans || db === null || !owner || owner === name || this.mayCopy(name)) return;
-    if (db.includes(name)) host.isApart = true;
-    else if (db.includes(owner) && name !== LAPTOP) host.isBound = true;
-    if (host.isBound) host.isApart = false;
-    host.hasDepended ||= db.includes(owner) && name !== LAPTOP && !host.has("db");
-  }
-
-  /** Reports whether the host's copy may answer beside the owner's. */
-  mayCopy(name: string): boolean {
-    const { volume, sight } = this.at(name);
-    const labels = sight?.containers.get("db")?.labels ?? volume;
-    const ofOwner = this.ownerFacts?.sight?.containers.get("db")?.labels ?? this.ownerFacts?.volume;
-    return asksForCopies(labels) && (ofOwner === undefined || asksForCopies(ofOwner));
   }
 }

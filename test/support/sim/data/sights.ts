@@ -1,6 +1,6 @@
 // What a user can see of project `shop` on one host: Docker's containers, DNS answers, backends, `weft project ls` and `weft status`.
 import { type Shown, shown } from "../../diagnostics.ts";
-import type { DataStory } from "../data-stories.ts";
+import type { DataStory, Machine } from "../data-stories.ts";
 
 /** As `docker ps --all` shows it. */
 export interface Container {
@@ -19,8 +19,8 @@ export interface Site {
 export interface Sight {
   /** By their service. */
   readonly containers: ReadonlyMap<string, Container>;
-  /** Whether they are on a network of the cluster. */
-  readonly spans: boolean;
+  /** What Docker has for the project. The last two have `ipam: { driver: weft }`. */
+  readonly network: "none" | "bridge" | "host-only" | "cluster";
   /** The hosts whose containers the names `db` and `app` lead to. Null: no container runs that could ask. */
   readonly db: readonly string[] | null;
   readonly app: readonly string[] | null;
@@ -34,6 +34,12 @@ export interface Sight {
   readonly messages: readonly Shown[];
   /** The codes of those that aren't notes. */
   readonly warnings: readonly string[];
+}
+
+function networkOf({ compose, on }: Machine): Sight["network"] {
+  const driver = compose.driverOf("shop");
+  if (driver === undefined || driver === "bridge") return driver ?? "none";
+  return on.controller.networks.list().some(({ id, cluster }) => cluster && id === compose.networkOf("shop")) ? "cluster" : "host-only";
 }
 
 /** `reaches` reports whether packets get from this host to another. */
@@ -59,16 +65,14 @@ export function look(story: DataStory, host: string, reaches: (other: string) =>
   });
   const ofDb = controller.doors.serviceNamed("shop-db");
   const project = controller.projects.list().find(({ name }) => name === "shop");
-  // Version 0.5.0 has no owners.
-  const owners = project?.owners ?? [];
   return {
     containers: new Map(containers.map(({ service, sandbox, labels }) => [service, { isRunning: sandbox !== null, labels }])),
-    spans: controller.networks.list().some(({ id, cluster }) => cluster && containers.some(({ network }) => network === id)),
+    network: networkOf(story.at(host)),
     db: found("db"),
     app: found("app"),
     vip: ofDb?.cluster ? behind(ofDb.id) : [],
     sites,
-    owner: owners.find(({ service }) => service === "db")?.host,
+    owner: project?.owners.find(({ service }) => service === "db")?.host,
     id: project?.id || undefined,
     messages: story.diagnostics(host).map((one) => shown(one, "compose")),
     warnings: controller.warnings().map(({ code }) => code),
@@ -81,8 +85,4 @@ export const runs = (sight: Sight | undefined, service: string): boolean => sigh
 export const domainsOf = (sight: Sight | undefined): string[] =>
   [...(sight?.containers.values() ?? [])].flatMap(({ labels }) => labels["weft.domain"]?.split(",")[0] ?? []);
 
-/** Reports whether the labels of its `db` ask for copies, as docs/data-owners.md says. */
-export function asksForCopies(labels: Container["labels"] | undefined): boolean {
-  if (labels?.["weft.copies"] !== undefined) return labels["weft.copies"] === "true";
-  return labels?.["weft.domain"] !== undefined || labels?.["weft.service"] !== undefined;
-}
+export const hasCode = ({ messages }: Sight, ...codes: string[]): boolean => messages.some(({ code }) => codes.includes(code));
