@@ -87,6 +87,8 @@ const sharing = row({
   keepsVisitors: z.literal(true).exactOptional(),
   /** From the upgrade to 0.8.0: the services that this host kept to itself, although it used the cluster's others. */
   own: names.exactOptional(),
+  /** Likewise: the services that had a spare here. Their containers from then keep their traffic. */
+  spares: names.exactOptional(),
   /** Likewise: the services whose copies here answered beside others, each with the time of its last move before that, if any. */
   replicas: z.array(row({ name: z.string(), movedAt: z.string() })).exactOptional(),
 });

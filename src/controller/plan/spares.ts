@@ -3,12 +3,20 @@
 import type { Withheld } from "../../dns/names.ts";
 import { replicaNamesOf } from "../../records/compose-references.ts";
 import type { SandboxRecord, ServiceRecord } from "../../records/records.ts";
-import { projectsOf } from "../state/projects.ts";
+import type { ViewContext } from "../state/context.ts";
+import { projectsOf, sharingOf } from "../state/projects.ts";
+import { hasOlderRules } from "./older-sandboxes.ts";
 import { isNameless, isOfCluster, mayServe, type PlacementContext, type SharedContainer, sharedContainers } from "./placements.ts";
 
 /** Those that run. */
 export const spareContainers = (context: PlacementContext): SharedContainer[] =>
   context.cluster?.self ? sharedContainers(context).filter((one) => isNameless(context, one)) : [];
+
+/** Reports whether the container was a spare before the upgrade, and so keeps its traffic. */
+export function isOlderSpare(context: PlacementContext & Pick<ViewContext, "grandfathering">, container: SharedContainer): boolean {
+  const { spares = [] } = sharingOf(context, container.project);
+  return spares.includes(container.composeName) && hasOlderRules(context, container.sandbox);
+}
 
 /** Includes stopped spares, whose names would otherwise hide the owner from containers outside the project. */
 export function withheldNames(context: PlacementContext): Withheld[] {

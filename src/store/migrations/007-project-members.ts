@@ -2,7 +2,7 @@
 // another database by that:
 //
 //   the host                                    becomes
-//   has run the cluster's project               shared. Its copies that answered beside others are in `replicas`
+//   has run the cluster's project               shared. Its copies of services with data are in `spares` or `replicas`
 //   was kept apart for good, as a laptop was    separate
 //   has used its own data, and had to choose    undecided. `own` has what it kept to itself on the cluster's networks
 import type { Json } from "../store.ts";
@@ -103,9 +103,12 @@ function* ofProject(entries: Entries, project: string): Generator<Edit> {
   const node = objectIn(entries.get("cluster/self")).id;
   const facts = { sharing, claim, row: objectIn(entries.get(`${ROWS}owner/${project}`)), node, isLaptop: isLaptopIn(entries, node) };
   const choice = choiceOf(facts);
-  const replicas = choice.choice === "shared" || choice.own !== undefined ? replicasOf(facts) : [];
+  const usesOwners = choice.choice === "shared" || choice.own !== undefined;
+  const replicas = usesOwners ? replicasOf(facts) : [];
+  const spares = objectsIn(objectIn(claim?.data).services).flatMap(({ name, role }) => (role === "spare" ? [name!] : []));
   const after = {
     ...choice,
+    ...(usesOwners && spares.length > 0 && { spares }),
     ...(sharing.id !== undefined && { id: sharing.id }),
     ...(sharing.seen !== undefined && { seen: sharing.seen }),
     ...(replicas.length > 0 && { replicas }),

@@ -86,7 +86,7 @@ export async function chooseSharing(context: Context, project: string, choice: N
   await changeSharing(context, project, (before): Sharing => {
     const { id: _id, ...withoutId } = before;
     if (choice === "shared") return asMember(forgetsId ? withoutId : before, node, placement.host);
-    const { own: _own, replicas: _replicas, node: _node, host: _host, ...rest } = before;
+    const { own: _own, replicas: _replicas, spares: _spares, node: _node, host: _host, ...rest } = before;
     return { ...rest, choice, ...(hasSites && { keepsVisitors: true }) };
   });
   context.log("info", choice === "shared" ? "project shared with the cluster" : "project separated from the cluster", { name: project });

@@ -9,8 +9,8 @@ import type { OwnPlacement, Placement } from "../../../projects/data/placement.t
 import { answersForOthers } from "../../../projects/data/roles.ts";
 import type { Ownership } from "../../../projects/data-records.ts";
 import { COPIES_LABEL } from "../../../projects/labels.ts";
-import { hasOlderRules } from "../../plan/older-sandboxes.ts";
 import { type PlacementContext, placedProjects, placementOf, roleHere, sharedContainers } from "../../plan/placements.ts";
+import { isOlderSpare } from "../../plan/spares.ts";
 import type { ViewContext } from "../../state/context.ts";
 import { listedOf } from "../../state/projects.ts";
 import { hostName, separate } from "./membership-texts.ts";
@@ -58,7 +58,7 @@ function ofSpares(context: Records): Diagnostic[] {
     const owner = hostName(context, entry.owner);
     const warn = diagnostic("second-copy", sandbox.name);
     const data = listed === undefined || listed.dataPath !== undefined ? ` with data of its own in ${listed?.dataPath ?? "a volume"}` : "";
-    const limits = hasOlderRules(context, sandbox)
+    const limits = isOlderSpare(context, { sandbox, project, composeName: name })
       ? "Until it is recreated, it can still take work from the project's services and at its ports"
       : "It can't connect to the project's services, and its ports only admit this host";
     const what = `container ${sandbox.name} is a spare copy of ${project}/${name}${data}. ${limits}. The name ${name}`;
@@ -69,7 +69,7 @@ function ofSpares(context: Records): Diagnostic[] {
     if (context.cluster?.node(entry.owner) === undefined)
       return warn`${what} doesn't lead to it. The data in use was on a host that has left the cluster: ${remedy`${TO_GET_BACK}. To use this copy instead, check that it has the right data or restore a backup into it, and then ${move}`}`;
     if (!others.some(({ node, copies }) => node === entry.owner && copies.has(name)))
-      return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} now: ${remedy`start ${name} on ${owner}. To use this copy instead, check that it has the right data, and ${move}`}`;
+      return warn`${what} doesn't lead to it. The data in use is on ${owner}, which has no container of ${name} on the cluster's networks now: ${remedy`start ${name} on ${owner}, unless that host is separate now. To use this copy instead, check that it has the right data, and ${move}`}`;
     return warn`${what} stays with the one on ${owner}: ${remedy`run ${stop}. To use this copy's data instead, stop the other one, and ${move}. ${toAnswerToo(listed)}`}`;
   });
 }

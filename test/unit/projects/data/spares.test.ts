@@ -10,7 +10,10 @@ import type { Labels } from "../../../../src/projects/labels.ts";
 import { dependsOnOf } from "../../../../src/records/projects.ts";
 import type { PublishedPort } from "../../../../src/records/records.ts";
 import { DataStory } from "../../../support/sim/data-stories.ts";
+import { earlierVersion } from "../../../support/sim/earlier-hosts.ts";
 import { type ComposeServices, READ_ONLY, VOLUME, WITHOUT_PORTS } from "../../../support/sim/sim-compose.ts";
+
+const earlier = await earlierVersion();
 
 const INTERNET = ["198.51.100.7", "2001:db8::7"];
 
@@ -66,14 +69,15 @@ describe("a spare's connections", () => {
     expect([reachedBy(story, "a"), reachedBy(story, "b")]).toEqual([fromA, fromB]);
   });
 
-  it("go on for a container from before the upgrade", async () => {
-    const story = await told("a up db, b share, b up db");
-    const { controller } = story.at("b").on;
-    const { sandbox } = containerOn(story, "b", "db");
-    vi.spyOn(NO_GRANDFATHERING, "predates").mockImplementation((_, createdAt) => createdAt === sandbox.createdAt);
+  it.each([
+    ["go on for a spare from before the upgrade", "a up db app:site, b up db app:site, b upgrade, b lists", true],
+    ["end for an older container that only becomes a spare now", "a up db app, b up db app, b upgrade, b lists, b share", false],
+  ])("%s", async (_, steps, isOpen) => {
+    const story = await DataStory.begin("a b", { a: earlier, b: earlier });
+    vi.spyOn(NO_GRANDFATHERING, "predates").mockReturnValue(true);
     onTestFinished(() => void vi.restoreAllMocks());
-    await story.cluster.finish(controller.containers.followDomainLabels());
-    expect(reachedBy(story, "b")).toBe("a/db");
+    await story.tell(`${steps}, a upgrade, a lists`);
+    expect(maySend(story, "b", "db", addressOn(story, "a", "db"))).toBe(isOpen);
   });
 
   it("aren't limited for a copy", async () => {

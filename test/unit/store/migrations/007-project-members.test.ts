@@ -59,6 +59,7 @@ function sharingAfter({ sharing, claim, row, isLaptop }: Host): Json | undefined
 
 const ID = { id: "one" };
 const SHARED = { choice: "shared" };
+const WITH_SPARE = { ...SHARED, spares: ["db"] };
 const SEPARATE = { choice: "separate" };
 const USED = { joined: "", uses: ["db"] };
 const ALONE = { alone: { names: ["db"], data: ["db"], domains: [], hasIpam: true } };
@@ -68,10 +69,10 @@ it.each<[string, Host, Json | undefined]>([
   ["has run `share`", { sharing: SHARED }, SHARED],
   ["has used the owner's data", { sharing: USED }, SHARED],
   ["did so under 0.6.0", { sharing: { uses: ["db"] } }, SHARED],
-  ["has a spare", { sharing: USED, claim: claimWith("second") }, SHARED],
+  ["has a spare", { sharing: USED, claim: claimWith("second") }, WITH_SPARE],
   ["owns the data", { sharing: { joined: "" }, row: OWNED_HERE }, SHARED],
   ["was a member by its id", { sharing: { ...ID, joined: "one" }, row: ID }, { ...SHARED, ...ID }],
-  ["is one without the id", { sharing: USED, row: ID, claim: claimWith("second", { membership: "member" }) }, SHARED],
+  ["is one without the id", { sharing: USED, row: ID, claim: claimWith("second", { membership: "member" }) }, WITH_SPARE],
   ["has run `separate`", { sharing: SEPARATE, row: ID }, SEPARATE],
   ["has done so as the owner", { sharing: SEPARATE, row: { ...ID, ...OWNED_HERE } }, { ...SEPARATE, keepsVisitors: true }],
   ["has clashed", { sharing: { ...ALONE, hasClashed: true } }, SEPARATE],
@@ -98,7 +99,8 @@ describe("a copy keeps answering", () => {
     ["nor a spare", { sharing: hadDb, row: { services: [entry] }, claim: claimWith("second") }, undefined],
     ["nor one that was a spare by the id before `down`", { sharing: hadDb, row: { ...ID, services: [entry] } }, undefined],
   ])("%s", (_, host, movedAt) => {
-    expect(sharingAfter(host)).toEqual({ ...SHARED, replicas: movedAt === undefined ? undefined : [{ name: "db", movedAt }] });
+    const { spares: _spares, ...after } = sharingAfter(host) as typeof WITH_SPARE;
+    expect(after).toEqual({ ...SHARED, replicas: movedAt === undefined ? undefined : [{ name: "db", movedAt }] });
   });
 });
 
