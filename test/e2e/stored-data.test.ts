@@ -32,6 +32,24 @@ const NEW_IN_CLUSTER: Readonly<Record<string, readonly string[]>> = {
   "0.1.0-clusters": ["Gateway", "IPv6Gateway", "IPsInUse", "DynamicIPsAvailable"],
 };
 
+/**
+ * Under 0.5.0, the worker's network from before `join` hid the cluster's, which has the same name and VNI. Now it makes way, and the worker
+ * has both. Returns an output as it would be without that.
+ */
+function withOneCrmNetwork(output: readonly { Name?: string }[]): unknown {
+  const suffixed = /crm_default-[0-9a-f]{6}/g;
+  const texts = output.flatMap((one) => {
+    if (one.Name === "crm_default") return [];
+    const text = JSON.stringify(one).replaceAll(suffixed, "crm_default");
+    return one.Name?.match(suffixed) ? text.replace(/(?<=vxlanid_list":")\d+/, "4104") : text;
+  });
+  return texts.map((text) => JSON.parse(text));
+}
+
+/** Until 0.7.0, a member of a project was only called "shared" after the command. Its roles show that it is still a member. */
+const withMembers = (output: object): object =>
+  JSON.parse(JSON.stringify(output), (key, value) => (key === "Sharing" && value === "" ? expect.toBeOneOf(["", "shared"]) : value));
+
 /** Returns an output without these fields, and without what else isn't stored data. */
 function storedPart(output: unknown, without: readonly string[]): object {
   const fields = [...SENTENCES, ...MEASURED, ...UPGRADED, ...without];
@@ -51,10 +69,15 @@ async function ask(host: StoredHost, line: string): Promise<string> {
 }
 
 /** Later versions may show more fields, but no other objects. */
-async function expectShown(host: StoredHost, outputs: Outputs, without: readonly string[] = []): Promise<void> {
+async function expectShown(
+  host: StoredHost,
+  outputs: Outputs,
+  without: readonly string[] = [],
+  asBefore: typeof withOneCrmNetwork = (output) => output,
+): Promise<void> {
   for (const [command, output] of Object.entries(outputs)) {
-    const shown = async (): Promise<unknown> => storedPart(JSON.parse(await ask(host, `${command} --format json`)), without);
-    await expect.poll(shown, { ...SOON, message: command }).toMatchObject(storedPart(output, without));
+    const shown = async (): Promise<unknown> => storedPart(asBefore(JSON.parse(await ask(host, `${command} --format json`))), without);
+    await expect.poll(shown, { ...SOON, message: command }).toMatchObject(withMembers(storedPart(output, without)));
   }
   expect(host.log).not.toMatch(/ERROR/);
 }
@@ -86,7 +109,7 @@ describe.each(fixtureNames())("the data of %s", (name) => {
 
   it("opens on a manager and its worker, which go on as a cluster", async () => {
     await expectShown(hosts.manager, outputs.manager!, NEW_IN_CLUSTER[name]);
-    await expectShown(hosts.worker, outputs.worker!, NEW_IN_CLUSTER[name]);
+    await expectShown(hosts.worker, outputs.worker!, NEW_IN_CLUSTER[name], name === "0.5.0" ? withOneCrmNetwork : undefined);
     await ask(hosts.worker, "sandbox create --network prod new");
     await expectReaches(hosts.worker, "new", "10.70.0.10");
   });

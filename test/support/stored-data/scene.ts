@@ -95,16 +95,17 @@ async function addContainers(host: StoredHost): Promise<void> {
   await compose(host, "wiki", "down", ...wiki);
 }
 
-/** Projects for each way in which two hosts can have the same data (docs/projects-without-id.md), and one with an id. */
+/** Projects that both hosts of the cluster start, for each outcome in docs/data-owners.md. */
 const PROJECTS = {
-  /** A common domain makes the worker's db a spare. */
+  /** The worker shares it, so its db is a spare. */
   shop: { web: server(site("shop.internal,from=192.0.2.0/24")), db: withData() },
-  /** Without a domain, each host keeps its own. */
+  /** The worker separates it. */
   notes: { db: withData() },
   /** Both copies answer. */
-  vault: { app: withData(site("vault.internal")) },
-  /** The worker has run it before it joined. */
+  vault: { app: withData({ ...site("vault.internal"), "weft.copies": "true" }) },
+  /** The worker has run it before it joined, and hasn't chosen. */
   crm: { db: withData() },
+  /** It has an id. The worker shares it, and takes it down. */
   store: { db: withData() },
 };
 
@@ -146,7 +147,9 @@ async function addCluster({ manager, worker }: StoredHosts): Promise<void> {
       docker run -d --name api-${host.machine.short} -l weft.service=api --network prod ${IMAGE} /bin/busybox httpd -f -h /etc`);
   }
   const names = Object.keys(PROJECTS) as (keyof typeof PROJECTS)[];
-  for (const host of [manager, worker]) for (const name of names) await up(host, name);
+  for (const name of names) await up(manager, name);
+  await each(worker, "project share shop\nproject separate notes\nproject share vault\nproject share store");
+  for (const name of names.filter((one) => one !== "crm")) await up(worker, name);
   await up(worker, "store", "down");
 }
 
