@@ -13,7 +13,7 @@ import type { StockMachine } from "../support/stock/stock-machine.ts";
 import { NewsProject, SOON } from "../support/stock/stock-news.ts";
 import { listed, warningsOf } from "../support/stock/stock-projects.ts";
 import { EARLIER, expectCurrent, StockRepository } from "../support/stock/stock-repository.ts";
-import { CLUSTER, joinCluster } from "../support/stock/stock-shop.ts";
+import { joinCluster } from "../support/stock/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 });
 
@@ -37,7 +37,7 @@ let orders: number;
 async function server(name: string, options: { isBehindNat?: boolean } = {}): Promise<StockMachine> {
   const machine = await repository.bootServer(name, options);
   await Promise.all([pull(machine, "miniflux/miniflux"), pull(machine, "postgres:17")]);
-  await news.copyTo(machine, CLUSTER);
+  await news.copyTo(machine);
   await machine.write("news/compose.override.yaml", ALLOWLISTS);
   await machine.must("weft observe on");
   return machine;
@@ -118,6 +118,11 @@ it("keeps everything when the project is converted again, which gives it no id",
   await news.run(home, "weft project convert --cluster --yes");
   await expectEverything();
   expect(await a.must("weft project ls --format '{{.Id}}'")).toBe("");
+});
+
+it("keeps everything through `down` and `up` on the spare's host, which needs no `share`", async () => {
+  await news.run(b, "docker compose down && docker compose up -d");
+  await expectEverything();
 });
 
 it("keeps everything through a reboot behind the NAT", async () => {

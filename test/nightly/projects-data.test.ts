@@ -11,6 +11,7 @@ import { Lab } from "../support/hosts.ts";
 import { codeOf, isComposeFile } from "../support/manual/pages.ts";
 import { StockLan } from "../support/stock/stock-lan.ts";
 import type { StockMachine } from "../support/stock/stock-machine.ts";
+import { listed } from "../support/stock/stock-projects.ts";
 import { CLUSTER, HOST_ONLY, joinCluster, shopMachine } from "../support/stock/stock-shop.ts";
 
 vi.setConfig({ testTimeout: 500_000, hookTimeout: 900_000 });
@@ -91,10 +92,11 @@ it("has rows on one server, which stay when another joins", async () => {
   await expectAllRows(1);
 });
 
-it("has two apps and one database after `up -d` on both, as version 0.5.0's README advises", async () => {
+it("has two apps and one database after `share` and `up -d` on the second", async () => {
   await inProject(a, "docker compose down");
   await a.write("news/compose.yaml", fileWith(CLUSTER));
-  for (const machine of [a, b]) await inProject(machine, "docker compose up -d");
+  await inProject(a, "docker compose up -d");
+  await inProject(b, "weft project share news && docker compose up -d");
   await expectAllRows(2);
   expect([await codesOf(a), await codesOf(b)]).toEqual([[], ["second-copy"]]);
   expect(await b.must("weft project ls")).toMatch(/^news +running +a, b +app, db +db on a \(spare on b\)$/m);
@@ -124,9 +126,9 @@ it("comes back after a reboot, in which the spare's host is up first", async () 
   await expectAllRows(2);
 });
 
-it("is out of reach for a laptop's copy, and never reaches that", async () => {
+it("is out of reach for a laptop's separate copy, and never reaches that", async () => {
   await joinCluster(a, laptop, "");
-  await inProject(laptop, "docker compose up -d");
+  await inProject(laptop, "weft project separate news && docker compose up -d");
   const add = `curl -s --user ${LOGIN} --data '{"title":"of the laptop"}' -o /dev/null -w '%{http_code}' http://127.0.0.1:8080/v1/categories`;
   await expect.poll(async () => (await laptop.type(add)).output, SOON).toBe("201");
   await expectAllRows(2);
@@ -136,7 +138,7 @@ it("is out of reach for a laptop's copy, and never reaches that", async () => {
   ]);
   await inProject(laptop, "docker compose stop db");
   expect((await laptop.type(add.replace("of the laptop", "while stopped"))).output).not.toBe("201");
-  expect([await codesOf(a), await codesOf(laptop)]).toEqual([[], expect.arrayContaining(["project-separate"])]);
+  expect([await codesOf(a), await listed(laptop, "news")]).toEqual([[], expect.stringContaining("separate here")]);
   await inProject(laptop, "docker compose down");
 });
 
@@ -156,12 +158,14 @@ it("moves to the other server with `weft project move`", async () => {
   expect([await storedOn(b), await codesOf(b)]).toEqual([expect.arrayContaining(acknowledged), []]);
 });
 
-it("moves back with the manual's steps, and no command of Weft", async () => {
+it("only moves back with that command, even if the owner's container is removed", async () => {
   for (const machine of [a, b]) await inProject(machine, "docker compose stop app");
   await inProject(b, "docker compose exec -T db pg_dump --clean -U postgres > /share/back.sql && docker compose rm -sf db");
   await inProject(a, "docker compose down && docker compose up -d --wait db");
   await inProject(a, "docker compose exec -T db psql -U postgres < /share/back.sql");
+  await expect.poll(() => listed(a, "news"), SOON).toMatch(/ db on b \(spare on a\)$/);
+  await a.must("weft project move news/db a");
   for (const machine of [a, b]) await inProject(machine, "docker compose up -d --no-deps app");
   await expectAllRows(2);
-  expect([await storedOn(a), await codesOf(a)]).toEqual([expect.arrayContaining(acknowledged), ["data-moved"]]);
+  expect([await storedOn(a), await codesOf(a)]).toEqual([expect.arrayContaining(acknowledged), []]);
 });

@@ -77,7 +77,9 @@ it("moves the database to the new host, with the same file on both", async () =>
     [a, "web guest"],
     [b, "db"],
   ];
-  for (const [machine, services] of placed) await compose(machine, `up -d ${services}`);
+  await compose(a, "up -d web guest");
+  await b.must("weft project share shop");
+  await compose(b, "up -d db");
   await expectShopAcrossDownAndUp();
   expect([await driver(), await b.must("weft sa")]).toEqual(["overlay", expect.stringContaining(a.address)]);
   expect(await b.must("weft project ls")).toMatch(/^shop +running +a, b +db, guest, web /m);

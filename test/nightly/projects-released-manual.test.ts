@@ -1,5 +1,5 @@
 // The examples for several hosts in the manual of the latest release, with its files and commands, on stock systems that have today's Weft.
-// Each test continues where the last one ended.
+// They need one step of the changelog: `weft project share` on the second host. Each test continues where the last one ended.
 
 import { execFileSync } from "node:child_process";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
@@ -20,6 +20,7 @@ const pageOf = (name: string): string =>
 const sectionOf = (page: string, heading: string): string => page.split(/^## /m).find((section) => section.startsWith(heading))!;
 const CLUSTERS = pageOf("clusters");
 const PROJECTS = pageOf("projects");
+const SHARE = "weft project share shop";
 
 const lab = new Lab();
 let lan: StockLan;
@@ -70,6 +71,7 @@ it("clusters.md: a Compose project on two hosts", async () => {
   const section = sectionOf(CLUSTERS, "A Compose project on two hosts");
   await saveFileOf(section);
   await asOn(section, a, "docker compose up -d");
+  await b.must(SHARE);
   await asOn(section, b, "docker compose up -d --no-deps web");
   await expectShop([a, b], "a");
   expect(await warningsOn(b)).toEqual([]);
@@ -78,6 +80,8 @@ it("clusters.md: a Compose project on two hosts", async () => {
 it("projects.md: `up -d` on each host", async () => {
   await startAfresh();
   await saveFileOf(PROJECTS);
-  for (const machine of [a, b]) await asOn(PROJECTS, machine, "docker compose up -d");
+  await asOn(PROJECTS, a, "docker compose up -d");
+  await b.must(SHARE);
+  await asOn(PROJECTS, b, "docker compose up -d");
   await expectShop([a, b], "a");
 });

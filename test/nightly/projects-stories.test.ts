@@ -63,7 +63,7 @@ const STEPS: Readonly<Record<string, (worker: StockMachine) => Promise<unknown>>
   },
   async "a staging copy"() {
     await a!.write("shop/compose.yaml", shopFile(CLUSTER, "staging.example.com"));
-    expect((await a!.type("cd shop && docker compose up -d")).output).toContain("but this copy asks for staging.example.com");
+    expect((await a!.type("cd shop && docker compose up -d")).output).toContain("`weft project separate shop`");
     expect(await a!.must("docker ps -q")).toBe("");
     await compose(a!, "down");
   },
@@ -82,6 +82,7 @@ beforeAll(async () => {
   for (const worker of [b!, c!]) {
     await joinCluster(a!, worker, "--deploy");
     await worker.write("shop/compose.yaml", shopFile(CLUSTER));
+    await worker.must("weft project share shop");
     await up(worker);
   }
 });

@@ -1,5 +1,5 @@
 // A project's folder, with stand-ins for all that `weft project data` and `share` ask: Compose, Docker's API and the daemon. Each gives the answer
-// that the test has set. test/nightly/projects-ids.test.ts has the real ones.
+// that the test has set. test/nightly/projects-owners.test.ts has the real ones.
 import { once } from "node:events";
 import { mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";

@@ -1,4 +1,4 @@
-// The tutorial's Miniflux with PostgreSQL, as a project with an id on stock machines. Visitors write rows, and it remembers those that were
+// The tutorial's Miniflux with PostgreSQL, on a cluster of stock machines. Visitors write rows, and it remembers those that were
 // acknowledged. All copies of the database have the same password and administrator, so only the rows reveal a split.
 // @needs image:miniflux/miniflux image:postgres:17
 // @reads docs/tutorial.md
@@ -8,7 +8,7 @@ import { parse, stringify } from "yaml";
 import { codeOf, isComposeFile } from "../manual/pages.ts";
 import type { StockLan } from "./stock-lan.ts";
 import type { StockMachine } from "./stock-machine.ts";
-import { networkWithId } from "./stock-projects.ts";
+import { CLUSTER } from "./stock-shop.ts";
 
 export const SOON = { timeout: 180_000, interval: 1000 };
 const LOGIN = "admin:password";
@@ -31,12 +31,12 @@ export class NewsProject {
     this.#domain = domain;
   }
 
-  /** Writes its folder, which is the same on all machines. `network`: the YAML of its default network. */
-  async copyTo(machine: StockMachine, network = networkWithId(`id-of-${this.name}`)): Promise<void> {
+  /** Writes its folder, which is the same on all machines. */
+  async copyTo(machine: StockMachine): Promise<void> {
     const { services, volumes } = parse(codeOf("docs/tutorial.md").find(isComposeFile)!.text);
     services.app.ports = [`${this.#port}:8080`];
     if (this.#domain !== null) services.app.labels = { "weft.domain": this.#domain };
-    const networks = { default: parse(network) };
+    const networks = { default: parse(CLUSTER) };
     await machine.write(`${this.name}/.env`, "PASSWORD=password\n");
     await machine.write(`${this.name}/compose.yaml`, stringify({ services, volumes, networks }));
   }

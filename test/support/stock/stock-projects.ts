@@ -1,9 +1,6 @@
-// What the tests of projects with an id ask a stock machine.
+// What the tests of projects ask a stock machine.
 import { fromStatus, type Shown } from "../diagnostics.ts";
 import type { StockMachine } from "./stock-machine.ts";
-
-/** The settings of a network that spans the cluster. */
-export const networkWithId = (id: string): string => `{ driver: weft, ipam: { driver: weft }, labels: { weft-project-id: ${id} } }`;
 
 /** Returns what `weft status` reports, including its notes. */
 export const statusOf = async (machine: StockMachine): Promise<Shown[]> => fromStatus(await machine.must("weft status --format json"));

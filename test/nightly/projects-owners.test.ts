@@ -1,4 +1,4 @@
-// Two projects with an id, one with a domain and one without, get a second host, lose their manager, and then lose their database's host.
+// Two projects, one with a domain and one without, get a second host, lose their manager, and then lose their database's host.
 // After each step, every row that was ever acknowledged must be there. Each test continues where the last one ended.
 //
 //   a: the first manager and owner     b: a worker, the second owner     c: replaces a     d: replaces b
@@ -59,9 +59,10 @@ it.each(PROJECTS)("makes the first host the owner of $name, as the preview says"
   expect(await project.run(a, "weft project data")).toMatch(/^db .* a +stays the owner$/m);
 });
 
-it.each(PROJECTS)("gives $name a spare after a plain `up -d` on the second host, as the preview says", async (project) => {
+it.each(PROJECTS)("gives $name a spare after `share` and a plain `up -d` on the second host, as the preview says", async (project) => {
+  await project.run(b, `weft project share ${project.name}`);
   const preview = await project.run(b, "weft project data");
-  expect(preview).toContain(`Project ${project.name} (id id-of-${project.name}) on host b`);
+  expect(preview).toContain(`Project ${project.name} on host b`);
   expect(preview).toMatch(/^db .* a +spare: clients use a's$/m);
   expect(await project.run(b, "weft project data app")).toMatch(/^db .* a +isn't started; clients use a's$/m);
   expect(await project.run(b, "docker compose ps --all --quiet")).toBe("");
@@ -70,7 +71,6 @@ it.each(PROJECTS)("gives $name a spare after a plain `up -d` on the second host,
   await project.expectAllRows([a, b], a);
   expect(await project.isSetUpOn(b)).toBe(false);
   expect(await listed(a, project.name)).toMatch(/ db on a \(spare on b\)$/);
-  expect(await a.must("weft project ls --format json")).toContain(`"Id":"id-of-${project.name}"`);
   expect(await warningsOf(a)).toEqual([]);
 });
 
@@ -94,6 +94,7 @@ it("leaves the worker the owner when a new manager restores that backup, and run
   await c.must("weft node rm --force a");
   for (const project of PROJECTS) {
     await project.expectAllRows([b], b);
+    await project.run(c, `weft project share ${project.name}`);
     expect(await project.run(c, "weft project data")).toMatch(/^db .* b +spare: clients use b's$/m);
     await project.run(c, "docker compose up -d");
     await project.expectAllRows([b, c], b);
@@ -116,6 +117,7 @@ it("gives a replacement's database no clients until its dump is loaded, and the 
   await joinCluster(c, d, "--deploy");
 
   for (const project of PROJECTS) {
+    await project.run(d, `weft project share ${project.name}`);
     expect(await project.run(d, "weft project data db")).toMatch(/^db .* a former host +spare: gets no clients$/m);
     await project.run(d, "docker compose up -d --wait --no-deps db");
     // Docker waits longer before each restart, unless the user asks for one.
