@@ -90,6 +90,7 @@ it("leads to the project's own db on another host, and doesn't warn of replicas"
   await expect.poll(() => b.command("network", "ls"), SOON).toContain("shared");
   await up(a, "other", ["db"], SHARED);
   await up(a, "site", ["web"], SHARED);
+  await b.weft("project", "share", "site");
   await up(b, "site", ["web", "db"], SHARED);
   await expect.poll(() => visit("site-web-1", "db"), SOON).toBe("site-db");
   for (let time = 0; time < 5; time++) expect(await visit("site-web-1", "db")).toBe("site-db");

@@ -55,6 +55,7 @@ it("spans the cluster after `init`, without a restart of the containers", async 
   await onA.run("rm", "-sf", "web");
   await a.weft("cluster", "init", "--advertise-address", a.address);
   await b.weft("cluster", "join", "--token", /WEFT-1-\S+/.exec(await a.weft("cluster", "token", "worker"))![0], a.address);
+  await b.weft("project", "share", "shop");
   await onB.run("up", "-d", "web");
   await expect.poll(() => get(b, "shop-web-1", "db"), SOON).toBe("db");
   expect(await get(b, "shop-web-1", `[${await ipv6Of(a, "shop-cache-1")}]`)).toBe("cache");
@@ -125,6 +126,7 @@ networks:\n  default: { driver: weft, driver_opts: { weft.gateway: "true" }, ipa
 networks:\n  shut: { driver: weft, driver_opts: { weft.egress: "${a.address}:8081" }, ipam: { driver: weft } }`,
   );
   await outside.run("up", "-d");
+  await b.weft("project", "share", "cell");
   await inside.run("up", "-d");
   await expect.poll(() => get(b, "cell-job-1", `${a.address}:8081`), SOON).toBe("site");
   expect([await curl(b, `${a.address}:8082`), await get(b, "cell-job-1", `${a.address}:8082`)]).toEqual(["site", ""]);

@@ -58,6 +58,7 @@ it("names a project that started before its host joined", async () => {
   // It gets the first subnet on its host, like the cluster's first project.
   await (await projectOn(b, "early", EARLY))("docker compose up -d");
   await Promise.all([onA("docker compose up -d --no-deps app listed"), onB("docker compose up -d db")]);
+  await b.weft("project", "share", "news");
   const { stderr } = await b.cli(["cluster", "join", "--token", token, a.address]);
   await expectRemedy(
     "project-not-joined",
@@ -65,7 +66,7 @@ it("names a project that started before its host joined", async () => {
     ({ steps }) => applyOnB(steps[0]!.text),
   );
   await expect.poll(databases, SOON).toEqual(["db-on-b"]);
-  expect(stderr).toContain("project news started before this host joined");
+  expect(stderr).toContain("project news is shared, but its network news_default is from before that");
 });
 
 it("says which network to recreate if one from before the join has the subnet of the cluster's", async () => {
@@ -108,7 +109,7 @@ it("keeps the app with its database after a plain `up -d`, also while the daemon
     () => statusOf(a),
     ({ steps }) => onA(steps[0]!.text),
   );
-  expect(text).toContain(`the name db stays with the one on ${b.machine.short}`);
+  expect(text).toContain(`The name db stays with the one on ${b.machine.short}`);
 });
 
 it("does so after `down` and `up` on either host", async () => {
@@ -155,15 +156,13 @@ it("keeps a backup job outside the project away from the spare, also while the o
   await onB("docker rm -f backup");
 });
 
-it("says that two hosts' projects with the same name are one", async () => {
+it("says how to finish the separation of a project that was shared", async () => {
   const file = "services: { app: { image: server } }\nnetworks: { default: { driver: weft, ipam: { driver: weft } } }";
   const both = [await projectOn(a, "twin", file), await projectOn(b, "twin", file)];
-  for (const on of both) await on("docker compose up -d");
-  await expectRemedy(
-    "project-merged",
-    () => statusOf(b),
-    ({ steps }) => b.weft(...steps[0]!.text.split(" ").slice(1)),
-  );
+  await both[0]!("docker compose up -d");
+  await b.weft("project", "share", "twin");
+  await both[1]!("docker compose up -d");
+  await b.weft("project", "separate", "twin");
   await expectRemedy(
     "project-not-separated",
     () => statusOf(b),
@@ -189,24 +188,20 @@ it("starts a project whose subnet was refused, after the command that the refusa
   for (const on of [first, second]) await on("docker compose down -t 0");
 });
 
-it("keeps two sites with one project name away from each other's database, and leaves port 80 to a worker's own proxy", async () => {
+it("leaves port 80 to a worker's own proxy", async () => {
   const siteOf = (name: string): string => `services:
   ${name}: { image: server, labels: { weft.domain: ${name}.internal } }
-  db: { image: server, hostname: db-of-${name}, volumes: [/data] }
 networks: { default: { driver: weft, ipam: { driver: weft } } }`;
   const proxyWith = (options: string): string => `services: { web: { image: server, hostname: proxy, ports: ["80:80"] } }
 networks: { default: { driver: weft, driver_opts: { ${options} } } }`;
   await (await projectOn(b, "proxy", proxyWith("")))("docker compose up -d");
-  const both = [await projectOn(a, "docker", siteOf("wiki")), await projectOn(b, "docker", siteOf("blog"))];
+  const both = [await projectOn(a, "wiki", siteOf("wiki")), await projectOn(b, "blog", siteOf("blog"))];
   for (const on of both) await on("docker compose up -d");
   await expect.poll(() => a.weft("domain", "ls"), SOON).toMatch(/blog.internal.*wiki.internal/s);
-  await expect.poll(() => visit(a, "docker-wiki-1", "blog"), SOON).not.toBe("");
-  await both[0]!("docker compose stop -t 0 db");
-  expect([await visit(a, "docker-wiki-1", "db"), await visit(b, "docker-blog-1", "db")]).toEqual(["", "db-of-blog"]);
 
   for (const options of ["", 'weft.gateway: "true"']) {
     await (await projectOn(b, "proxy", proxyWith(options)))("docker compose down -t 0; docker compose up -d");
-    await expect.poll(() => visit(a, "docker-wiki-1", b.address), SOON).toBe("proxy");
+    await expect.poll(() => visit(a, "wiki-wiki-1", b.address), SOON).toBe("proxy");
   }
 
   // The door has had port 443 from the start.
@@ -239,6 +234,7 @@ networks: { default: { driver: weft, ipam: { driver: weft } }, back: { internal:
   const upWith = async (labels: string): Promise<void> => {
     for (const host of [a, b]) await (await projectOn(host, "local", fileWith(labels)))("docker compose up -d -t 0");
   };
+  await b.weft("project", "share", "local");
   await upWith("");
   const { text } = await expectRemedy(
     "data-split",

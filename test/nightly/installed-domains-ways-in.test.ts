@@ -75,15 +75,15 @@ async function up(project: string, services: object, network: object): Promise<v
 const site = (domain: string, ...ports: readonly string[]): object => ({ image: "nginx", ports, labels: { "weft.domain": domain } });
 
 async function startProjects(): Promise<void> {
-  const ofCluster = (id: string): object => ({ driver: "weft", ipam: { driver: "weft" }, labels: { "weft-project-id": id } });
+  const ofCluster = { driver: "weft", ipam: { driver: "weft" } };
   const services = Object.entries(KINDS).flatMap(([service, { name, options, port }]) => [
     [service, site(`${name}${options}`, `${port}:80`, `0.0.0.0:${port + OPENED}:80`)],
     [`${service}-api`, site(`${name}/api,strip`, `${port + 1}:80`)],
   ]);
   const command = ["sh", "-c", "echo /:bert:secret > /tmp/users && exec httpd -f -h /www -p 4180 -c /tmp/users"];
   const judge = { image: "busybox", command, stop_signal: "SIGKILL", labels: { "weft.health": "tcp:4180" } };
-  await up("sites", { ...Object.fromEntries(services), judge }, ofCluster("5e1f0c1a2b3c4d5e"));
-  await up("other", { web: site(ALL.map(({ name }) => `${name}/other,strip`).join(" ")) }, ofCluster("6e1f0c1a2b3c4d5e"));
+  await up("sites", { ...Object.fromEntries(services), judge }, ofCluster);
+  await up("other", { web: site(ALL.map(({ name }) => `${name}/other,strip`).join(" ")) }, ofCluster);
   await up("monitor", { app: { image: "busybox" } }, { driver: "weft" });
   await a.must("docker run --detach --name bridged busybox");
 }

@@ -17,6 +17,7 @@ const SOON = { timeout: 90_000, interval: 250 };
 const BLOCKS = codeOf("README.md");
 const COMMANDS = BLOCKS.flatMap(({ steps }) => steps.map(({ command }) => command));
 const CONVERT = COMMANDS.find((command) => command.includes("project convert"))!;
+const SHARE = COMMANDS.find((command) => command.includes("project share"))!;
 const START_ON_B = COMMANDS.find((command) => command.includes("--no-deps"))!;
 
 const DATABASE = `services:
@@ -120,6 +121,7 @@ it("warns against a second database when the only host of the site is drained", 
 
 it("runs a second web on the other host, with the first one's database", async () => {
   for (const name of (await inShop(a, "ls compose*.yaml")).split("\n")) await b.write(`shop/${name}`, await a.must(`cat shop/${name}`));
+  await inShop(b, SHARE);
   await inShop(b, START_ON_B);
   expect(await b.must("docker ps -a --format '{{.Names}}'")).toBe("shop-web-1");
   await expectRowsAfter("second host", b);

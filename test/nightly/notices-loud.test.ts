@@ -87,8 +87,9 @@ beforeAll(async () => {
     const shop = lockedFile("shop", one.reports);
     shop.networks.default = { driver: "weft", ipam: { driver: "weft" } };
     one.write("shop", shop);
-    await one.run("shop", `docker compose up -d --no-deps ${one === second ? "db" : "web"}`);
   }
+  await second.run("shop", "docker compose up -d --no-deps db");
+  await server.run("shop", "weft project share shop && docker compose up -d --no-deps web");
   for (const project of Object.keys(PROJECTS).filter((name) => name !== "shop")) {
     server.write(project, (project === "monitoring" ? plainFile : lockedFile)(project, server.reports));
     await server.run(project, "docker compose up -d");

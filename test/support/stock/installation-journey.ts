@@ -101,6 +101,7 @@ export function installationJourney(
     const shared = SHOP.replace(HOST_ONLY, CLUSTER).replace("services:\n", "$&  db: { image: postgres }\n").replace(":443", ":443,db:5432");
     for (const machine of [a, b]) await machine.write("shop/compose.yaml", shared);
     await compose(a, "up -d web");
+    await b.must("weft project share shop");
     await compose(b, "up -d db");
     await expect.poll(() => fetched("db:5432"), WAITING).toBe("hello");
     await a.system.reboot();

@@ -68,7 +68,7 @@ export class NewsSite {
     await b.must(/weft cluster join .*/.exec(await a.must("weft cluster init"))![0]);
     await b.must("cd news && docker compose up -d --wait db");
     // Compose wants the images of services without replicas, too.
-    await a.must("docker tag miniflux/miniflux postgres:17 && cd news && docker compose up -d");
+    await a.must("docker tag miniflux/miniflux postgres:17 && cd news && weft project share news && docker compose up -d");
     await eventually("the site is open", async () => (await lan.visit(`https://${DOMAIN}/`)).endsWith(" 200"), RETURN_MS);
     const site = new NewsSite(a, b);
     await site.#query(`insert into api_keys (user_id, token, description) values (1, '${TOKEN}', 'visitor')`);
