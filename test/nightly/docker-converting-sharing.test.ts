@@ -84,7 +84,7 @@ describe("a project from before joining", () => {
 
   it("uses the cluster's data after one command, which can be repeated", async () => {
     const said = await early("weft project share early 2>&1");
-    expect(said).toContain("This host's data of db at /data stays, but goes unused.");
+    expect(said).toContain("Any data of db at /data on this host stays, but goes unused.");
     expect(await early("cat *.yaml")).toBe((fileOn("b") + SPANNING).trim());
     await expectDatabase("early", "a");
     const shared = await fingerprint(early);

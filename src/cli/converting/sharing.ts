@@ -17,7 +17,7 @@ export function sharingLines({ spares }: PreviewShareResponse__Output): string[]
     const clients = owner === "" ? "it gets no clients, although its owner has left the cluster" : `clients use the data on ${owner}`;
     return [
       `With sharing, a copy of ${service} on this host is a spare: ${clients}.`,
-      ...(unusedPath === "" ? [] : [`This host's data of ${service} at ${unusedPath} stays, but goes unused.`]),
+      ...(unusedPath === "" ? [] : [`Any data of ${service} at ${unusedPath} on this host stays, but goes unused.`]),
     ];
   });
 }

@@ -3,6 +3,7 @@ import type { PlannedMount } from "../../api/generated/weft/v1/PlannedMount.ts";
 import type { PlannedService } from "../../api/generated/weft/v1/PlannedService.ts";
 import type { PreviewDataRequest } from "../../api/generated/weft/v1/PreviewDataRequest.ts";
 import { notFound } from "../../base/errors.ts";
+import { awaitedAs } from "../../projects/data/idle-spares.ts";
 import { ID_LABEL } from "../../records/project-ids.ts";
 import { dockerName, driversOf, type NetworkConfig, networkKeysOf, type ServiceConfig, scaleOf, unescaped } from "../compose/config.ts";
 import type { Docker, Labels } from "../compose/docker.ts";
@@ -33,6 +34,7 @@ export interface StartingService {
   /** As in PlannedService of project.proto. */
   readonly lacksPorts: boolean;
   readonly dependsOn: Readonly<Record<string, string>>;
+  readonly awaitedAs: string[];
 }
 
 const dependsOnOf = (service: ServiceConfig): Record<string, string> =>
@@ -77,6 +79,7 @@ export async function startingServices(docker: Docker, files: ProjectFiles, name
       sharesWith: sharesWithOf(service),
       lacksPorts: imageLacksPorts && !service.ports?.length && !service.expose?.length,
       dependsOn: dependsOnOf(service),
+      awaitedAs: awaitedAs(name, Object.values(config.services).map(dependsOnOf)),
     });
   }
   return services;
@@ -105,7 +108,7 @@ export async function otherServices(docker: Docker, files: ProjectFiles, startin
 
 /** Returns the request of PreviewData. */
 export function requestFor(project: string, services: readonly StartingService[], others: readonly StartingService[]): PreviewDataRequest {
-  const planned = ({ name, labels, mounts, networks, sharesWith, lacksPorts, dependsOn }: StartingService): PlannedService => ({
+  const planned = ({ name, labels, mounts, networks, sharesWith, lacksPorts, dependsOn, awaitedAs }: StartingService): PlannedService => ({
     name,
     labels,
     mounts: mounts.map((one) => plannedMount(one, [...services, ...others])),
@@ -113,6 +116,7 @@ export function requestFor(project: string, services: readonly StartingService[]
     sharesWith,
     lacksPorts,
     dependsOn,
+    awaitedAs,
     externalNetworks: networks.filter(({ isExternal }) => isExternal).map((one) => one.name),
   });
   return { name: project, ids: idsOf(services), services: services.map(planned), otherServices: others.map(planned) };

@@ -8,6 +8,7 @@ import { systemTimers, within } from "../../base/clock.ts";
 import { invalidArgument, orNull } from "../../base/errors.ts";
 import { shortId } from "../../base/text.ts";
 import type { ContainerDescription } from "../../controller/changes/containers/description.ts";
+import type { FirstStart } from "../../projects/data/idle-spares.ts";
 import { DOMAIN_LABEL, OPTION_LABELS, SERVICE_LABEL, serviceNameOf, wantsOptions, wantsService } from "../../projects/labels.ts";
 import { missingUnits } from "../../projects/time-units.ts";
 import type { ExtraHost, Id } from "../../records/records.ts";
@@ -16,7 +17,7 @@ import { exposedPorts, type LabelledContainer, type SortedLabels, sortLabels } f
 import { DockerRefusal, PROMPT_MS } from "../mirror/api.ts";
 import { readIdentity, type StoredPlace } from "../mirror/files/identity.ts";
 import { serviceNames } from "../networks/swarm.ts";
-import { readOutline } from "../projects/outline.ts";
+import { readDependencies, readOutline } from "../projects/outline.ts";
 import { extraHosts } from "./extra-hosts.ts";
 import { type ListSources, listSources, refusedFor } from "./lists.ts";
 
@@ -70,7 +71,7 @@ export interface Identity extends ListSources {
   readonly description: ContainerDescription;
   readonly places: readonly StoredPlace[];
   /** Set if it was created after the upgrade, and has never run. A start that fails doesn't count. */
-  readonly firstStart?: { readonly lacksPorts: boolean };
+  readonly firstStart?: FirstStart;
 }
 
 /** Go's zero time, which Docker stores for a container that has never run. */
@@ -120,6 +121,9 @@ export async function identify(
     ...(!isComplete && { isProvisional: true }),
   };
   const isNew = !isOlder && container.State?.StartedAt === NEVER;
-  const lacksPorts = Object.keys(container.Config.ExposedPorts ?? {}).length === 0;
-  return { ...sources, description, places: stored.places, ...(isNew && { firstStart: { lacksPorts } }) };
+  const firstStart: FirstStart = {
+    lacksPorts: Object.keys(container.Config.ExposedPorts ?? {}).length === 0,
+    dependencies: () => readDependencies(sorted.labels),
+  };
+  return { ...sources, description, places: stored.places, ...(isNew && { firstStart }) };
 }

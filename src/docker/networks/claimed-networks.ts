@@ -213,13 +213,13 @@ export class ClaimedNetworks {
 
   async #namesOf(id: string): Promise<ProjectOfNetwork> {
     const { names, projectId } = this.#record(id).claim!;
-    if (names !== undefined) return { ...names, projectId, labels: {} };
+    if (names !== undefined) return { ...names, projectId, labels: {}, wasUsed: true };
     return await projectOfNetwork(this.#options, id).catch(({ message }: Error) => {
       throw unavailable(`Weft can't get the name of network ${shortId(id)} from Docker's API: ${message}. Start the container again`);
     });
   }
 
-  async #claim(id: string, { projectId, labels, ...names }: ProjectOfNetwork): Promise<NetworkRecord> {
+  async #claim(id: string, { projectId, labels, wasUsed, ...names }: ProjectOfNetwork): Promise<NetworkRecord> {
     const { host, records, networks } = this.#options;
     const { claim, pools = [], isInternal } = this.#record(id);
     const lists = labelledLists(labels, claim!.options);
@@ -227,7 +227,6 @@ export class ClaimedNetworks {
     const options = readNetworkOptions({ [GENERIC]: generic, [INTERNAL]: isInternal });
     if (limitIn(lists) !== undefined) this.#check(options, pools);
     try {
-      const wasUsed = claim!.names !== undefined;
       const network = await host.projects.claimNetwork({ ...names, ...settingsOf(options, pools) }, projectId, wasUsed);
       const gateway = await networks.gatewayOn(id, network, options);
       await records.setNetwork(id, {

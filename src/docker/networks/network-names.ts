@@ -27,6 +27,8 @@ export interface ProjectOfNetwork extends ComposeNames {
   readonly projectId: string | undefined;
   /** Those that may be allowlists. A network from before the upgrade has none, because they had no effect then. */
   readonly labels: Labels;
+  /** Whether it has had containers before, or replaces a network from before the upgrade, as after a reboot. */
+  readonly wasUsed: boolean;
 }
 
 type Asking = Pick<DockerContext, "host" | "records"> & { readonly docker: Pick<DockerMirror, "network"> };
@@ -36,8 +38,9 @@ export async function projectOfNetwork({ docker, host, records }: Asking, id: st
   const answer = await within(systemTimers, PROMPT_MS, docker.network(id));
   if (answer === null) throw new Error(`Docker's API hasn't described it within ${PROMPT_MS / 1000} s`);
   const { Name, Labels } = answer;
-  const labels = host.grandfathering.predates("0.8.0", originOfNetwork(records, answer)) ? {} : (Labels ?? {});
-  return { project: Labels?.[PROJECT_LABEL] || Name, composeName: Name, projectId: Labels?.[ID_LABEL], labels };
+  const wasUsed = host.grandfathering.predates("0.8.0", originOfNetwork(records, answer));
+  const labels = wasUsed ? {} : (Labels ?? {});
+  return { project: Labels?.[PROJECT_LABEL] || Name, composeName: Name, projectId: Labels?.[ID_LABEL], labels, wasUsed };
 }
 
 const storedNetwork = z.object({ labels: z.record(z.string(), z.string()).nullish() });
@@ -92,7 +95,7 @@ export class NetworkNames {
     };
     return this.#locks.run([exclusive(id)], async () => {
       if (!isDue()) return;
-      const { projectId: _id, labels, ...names } = await projectOfNetwork(this.#options, id);
+      const { projectId: _id, wasUsed: _wasUsed, labels, ...names } = await projectOfNetwork(this.#options, id);
       await networks.applyLabels(id, labels).catch((error: Error) => {
         throw error instanceof WeftError ? invalidArgument(say`cannot apply the labels of network ${names.composeName}: ${error}`) : error;
       });

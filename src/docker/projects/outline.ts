@@ -19,8 +19,18 @@ const READ_MS = 1000;
 const optional = <T extends z.ZodType>(type: T) => type.optional().catch(undefined);
 
 const attachment = z.object({ aliases: optional(z.array(z.string())) }).catch({});
+const condition = z
+  .object({ condition: z.string() })
+  .catch({ condition: "service_started" })
+  .transform((one) => one.condition);
 const service = z.object({
   container_name: optional(z.string()),
+  depends_on: optional(
+    z.union([
+      z.array(z.string()).transform((names) => Object.fromEntries(names.map((name) => [name, condition.parse({})]))),
+      z.record(z.string(), condition),
+    ]),
+  ),
   extends: z.unknown().optional(),
   network_mode: optional(z.string()),
   networks: optional(
@@ -60,7 +70,10 @@ function merged(files: readonly ComposeFile[]): Map<string, Service> {
   for (const [name, later] of files.flatMap((file) => Object.entries(file.services ?? {}))) {
     const earlier = services.get(name);
     if (later === undefined) services.delete(name);
-    else services.set(name, { ...earlier, ...later, networks: { ...earlier?.networks, ...later.networks } });
+    else {
+      const networks = { ...earlier?.networks, ...later.networks };
+      services.set(name, { ...earlier, ...later, networks, depends_on: { ...earlier?.depends_on, ...later.depends_on } });
+    }
   }
   return services;
 }
@@ -72,8 +85,14 @@ function networksOf({ networks = {}, network_mode }: Service): string[] {
 
 const isLiteral = (name: string): boolean => /^[\w.-]{1,253}$/.test(name);
 
+interface ReadProject {
+  readonly files: readonly ComposeFile[];
+  readonly services: ReadonlyMap<string, Service>;
+  readonly own: Service;
+}
+
 /** Undefined: the container isn't Compose's, or its files aren't on this host, as with Portainer or a deploy over SSH. */
-export async function readOutline(labels: Labels): Promise<ComposeOutline | undefined> {
+async function readProject(labels: Labels): Promise<ReadProject | undefined> {
   const names = composeNamesOf({ engine: "docker", labels });
   const paths = startOf(labels).files;
   if (names === null || paths.length === 0) return undefined;
@@ -82,7 +101,20 @@ export async function readOutline(labels: Labels): Promise<ComposeOutline | unde
   const services = merged(files);
   const own = services.get(names.composeName);
   // Without its own service, these may be another project's files.
-  if (own === undefined || services.size > CLAIM_LIMITS.services) return undefined;
+  return own === undefined || services.size > CLAIM_LIMITS.services ? undefined : { files, services, own };
+}
+
+/** The condition for each entry in each service's `depends_on`. With `--no-deps`, Compose leaves these out of a container's labels. */
+export async function readDependencies(labels: Labels): Promise<Map<string, Record<string, string>>> {
+  const { services = new Map<string, Service>() } = (await readProject(labels)) ?? {};
+  return new Map(Array.from(services, ([name, { depends_on = {} }]) => [name, depends_on]));
+}
+
+/** Undefined: the files can't be read. */
+export async function readOutline(labels: Labels): Promise<ComposeOutline | undefined> {
+  const project = await readProject(labels);
+  if (project === undefined) return undefined;
+  const { files, services, own } = project;
   const shared = (other: Service): string[] => networksOf(other).filter((key) => networksOf(own).includes(key));
   // A base service may have a profile or other networks.
   const neighbours = [...services].filter(([, one]) => one.extends === undefined && !one.profiles?.length && shared(one).length > 0);

@@ -72,7 +72,7 @@ export async function claimNetwork(
   if (claims === null) return context.state.networks.get(await grantNetwork(context, asked, { name: "", mayDeploy: true }))!;
   // Each host that uses a network from `docker network create` makes it, and it has no containers of its own.
   const isByHand = asked.composeName === project;
-  if (!isByHand && !wasUsed) await requireChoice(context, project);
+  if (!isByHand) await requireChoice(context, project, !wasUsed);
   const isSeparate = isByHand ? sharingOf(context, project).choice === "separate" : staysHere(context, project);
   return await (isSeparate ? separateNetwork(context, asked) : claimOfCluster(context, claims, asked));
 }

@@ -59,7 +59,7 @@ function ofSpares(context: Records): Diagnostic[] {
     const warn = diagnostic("second-copy", sandbox.name);
     const data = listed === undefined || listed.dataPath !== undefined ? ` with data of its own in ${listed?.dataPath ?? "a volume"}` : "";
     const limits = isOlderSpare(context, { sandbox, project, composeName: name })
-      ? "Until it is recreated, it can still take work from the project's services and at its ports"
+      ? "Until it is recreated, it can still take work from the project's services and at its ports. A new one can't, and only starts if `weft project data` says so"
       : "It can't connect to the project's services, and its ports only admit this host";
     const what = `container ${sandbox.name} is a spare copy of ${project}/${name}${data}. ${limits}. The name ${name}`;
     const stop = command(`docker stop ${sandbox.name}`);

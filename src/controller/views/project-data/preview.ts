@@ -69,12 +69,14 @@ export function previewData(context: Records, request: PreviewRequest): DataPrev
   const planned = services.map((one) => plannedContainer(context, project, one, data.get(one.name)));
   const { membership, explanation, placement } = outcomeOf(context, request, id, planned);
   const names = sorted([...services.map(({ name }) => name), ...(placement?.owners.map(({ name }) => name) ?? [])]);
-  const idle = services.flatMap((one) => {
-    const isNew = request.shared || !present.here?.copies.get(one.name)?.isRunning;
-    const isNewSpare = isNew && placement?.here?.copies.get(one.name)?.role === "spare";
-    return isNewSpare && wouldIdle(one, [...services, ...otherServices]) ? one.name : [];
+  const idle = (placement?.owners ?? []).filter(({ name }) => {
+    const service = services.find((one) => one.name === name);
+    const isNewSpare = placement!.here?.copies.get(name)?.role === "spare" && !present.here?.copies.get(name)?.isRunning;
+    return service !== undefined && isNewSpare && wouldIdle(service);
   });
-  const refusals = idle.map((name) => say`A start would fail, because ${whyIdle(context, placement!, name, data.get(name)?.paths[0])}.`);
+  const refusals = idle.map(
+    (entry) => say`A start would fail, because ${whyIdle(context, project, entry, data.get(entry.name)?.paths[0])}.`,
+  );
   const previews = names.map((name): ServicePreview => {
     // A new service on another's volume has its owner before it starts.
     const inherited = placement?.owners.find((entry) => entry.name === name && entry.owner !== context.cluster?.self?.id);
@@ -84,7 +86,7 @@ export function previewData(context: Records, request: PreviewRequest): DataPrev
     const paths = requested === undefined ? [] : [...(data.get(name)?.paths ?? [])];
     // Clients reach a sidecar by the name of the service whose network it uses.
     const answersAs = requested?.sharesWith || name;
-    const role = idle.includes(name)
+    const role = idle.some((entry) => entry.name === name)
       ? "idle"
       : roleOf(placement, answersAs, requested !== undefined, (data.get(answersAs)?.paths ?? []).length > 0);
     return { name, dataPaths: paths, owner: ownerName, ownerLeft: owner !== undefined && ownerName === "", role };

@@ -197,7 +197,8 @@ export class Model {
 
   /** On a host with a copy of its own, `weft project rm` means that copy. */
   #remove(manager: HostFacts): void {
-    if (!["separate", "other"].includes(this.membershipOf(manager))) this.#forget();
+    if (this.project !== undefined && ["separate", "other"].includes(this.membershipOf(manager))) return;
+    this.#forget();
     manager.choice = undefined;
     manager.startedId = undefined;
   }

@@ -104,7 +104,7 @@ describe("on a host that waits", () => {
     ["applying", { wish: { goal: "files", networks: ["shop_default"] }, defined: SPANNING, live: LIVE }],
   ])("refuses %s, and names both commands", async (_, scene) => {
     await expect(check({ ...WAITING, ...scene })).rejects.toThrow(
-      /on a\.\n.*db on this host is a spare.*at \/data stays, but goes unused.*^ {2}weft project share shop$.*^ {2}weft project separate shop$/ms,
+      /on a\.\n.*db on this host is a spare.*at \/data on this host stays, but goes unused.*^ {2}weft project share shop$.*^ {2}weft project separate shop$/ms,
     );
   });
 

@@ -33,7 +33,7 @@ it("shows the spares and the unused data, and leaves a bridge beside an external
   const { stdout, stderr } = await bench.project("share", "shop");
   expect(stdout + stderr).toMatchInlineSnapshot(`
     "With sharing, a copy of db on this host is a spare: clients use the data on a.
-    This host's data of db at /data stays, but goes unused.
+    Any data of db at /data on this host stays, but goes unused.
     Project shop is shared on this host.
     "
   `);

@@ -56,6 +56,8 @@ class Docker {
       return { Id: network.id, Name, Labels: { ...network.labels, "com.docker.compose.project": network.project } } as T;
     };
     const ipam = new DockerIpam(host, records, async () => 0, keptWithoutApi(host, records));
+    // All hosts run the same projects.
+    for (const project of ["shop", "wiki"]) await cluster.finish(host.projects.choose(project, "shared"));
     this.#plugin = { networks, claimed: new ClaimedNetworks({ docker: { network: get }, host, records, log, networks, ipam }) };
     return this;
   }

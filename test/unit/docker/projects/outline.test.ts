@@ -3,24 +3,37 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
-import { readOutline } from "../../../../src/docker/projects/outline.ts";
+import { readDependencies, readOutline } from "../../../../src/docker/projects/outline.ts";
 
 const folder = mkdtempSync(join(tmpdir(), `weft-t${process.pid}-`));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-const outlineAt = (paths: readonly string[]) =>
-  readOutline({
-    "com.docker.compose.project": "shop",
-    "com.docker.compose.service": "web",
-    "com.docker.compose.project.working_dir": folder,
-    "com.docker.compose.project.config_files": paths.join(),
-  });
+const labelsFor = (paths: readonly string[]) => ({
+  "com.docker.compose.project": "shop",
+  "com.docker.compose.service": "web",
+  "com.docker.compose.project.working_dir": folder,
+  "com.docker.compose.project.config_files": paths.join(),
+});
+const outlineAt = (paths: readonly string[]) => readOutline(labelsFor(paths));
 
-function outlineOf(...texts: string[]) {
+function written(...texts: string[]): string[] {
   const paths = texts.map((_, at) => join(folder, `${at}.yml`));
   for (const [at, path] of paths.entries()) writeFileSync(path, texts[at]!);
-  return outlineAt(paths);
+  return paths;
 }
+
+const outlineOf = (...texts: string[]) => outlineAt(written(...texts));
+
+it("reads what each service depends on, in both forms and from all files", async () => {
+  const main = "services: { web: { depends_on: [db] }, db: {}, job: { depends_on: { db: { restart: true } } } }";
+  const override = "services: { web: { depends_on: { job: { condition: service_completed_successfully } } } }";
+  expect(Object.fromEntries(await readDependencies(labelsFor(written(main, override))))).toEqual({
+    web: { db: "service_started", job: "service_completed_successfully" },
+    db: {},
+    job: { db: "service_started" },
+  });
+  expect((await readDependencies(labelsFor([join(folder, "gone.yml")]))).size).toBe(0);
+});
 
 it("has the services and aliases that will be on the service's networks", async () => {
   const file = `

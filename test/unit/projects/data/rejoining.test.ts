@@ -17,15 +17,16 @@ describe("an owner that joins again", () => {
     const story = await toldOfMembers(`b up db ${app}, a up ${app}, c up db ${app}, ${BACK}`, "a b c");
     for (const host of ["a", "c"])
       expect(warningsOn(story, host)).toEqual([expect.stringContaining("let it join again, start the project")]);
-    expect(commandsIn(await refusalOf(story, "b start"))).toEqual(["weft project move shop b", ...CHOICES]);
-    await story.tell("a move shop b, b start, c stop db");
+    await story.tell("b start");
+    expect(warningsOn(story, "b").map(commandsIn)).toEqual([["weft project move shop b", ...CHOICES]]);
+    await story.tell("a move shop b, c stop db");
     expect([story.databases(), story.codes()]).toEqual(["a>b b>b c>b", []]);
   });
 
   it("isn't advised to take the data that another host owns", async () => {
     const story = await toldOfMembers(`b up db app:site, a up cache app:site, ${BACK}`);
-    expect(commandsIn(await refusalOf(story, "b start"))).toEqual(["weft project move shop/db b", ...CHOICES]);
-    await story.tell("a move shop/db b, b start");
+    expect(commandsIn(await refusalOf(story, "b down, b up db app:site"))).toEqual(["weft project move shop/db b", ...CHOICES]);
+    await story.tell("a move shop/db b, b up db app:site");
     expect([story.databases(), story.codes()]).toEqual(["a>b b>b", []]);
   });
 
@@ -37,15 +38,23 @@ describe("an owner that joins again", () => {
   });
 });
 
-it.each([
-  ["b start", "b share", "a>a b>a"],
-  ["b start", "b separate", "a>a b>b"],
-  ["b down, b up db app", "b share", "a>a b>a"],
-])("a member that joins again is refused at `%s`, until %s", async (start, choice, databases) => {
-  const story = await toldOfMembers(`a up db app, b up db app, ${BACK}`);
-  expect(commandsIn(await refusalOf(story, start))).toEqual(CHOICES);
-  await story.tell(`${choice}, ${start}`);
-  expect(story.databases()).toBe(databases);
+describe.each([
+  ["b share", "a>a b>a"],
+  ["b separate", "a>a b>b"],
+])("until %s, a member that joins again", (choice, databases) => {
+  it("restarts its containers with their own data, and is told to choose", async () => {
+    const story = await toldOfMembers(`a up db app, b up db app, ${BACK}, b start`);
+    expect([story.databases(), story.codes()]).toEqual(["a>a b>b", ["b project-waiting"]]);
+    await story.tell(choice);
+    expect(story.databases()).toBe(databases);
+  });
+
+  it("starts no new ones", async () => {
+    const story = await toldOfMembers(`a up db app, b up db app, ${BACK}, b down`);
+    expect(commandsIn(await refusalOf(story, "b up db app"))).toEqual(CHOICES);
+    await story.tell(`${choice}, b up db app`);
+    expect(story.databases()).toBe(databases);
+  });
 });
 
 it("a separate host that joins again stays separate", async () => {

@@ -158,6 +158,11 @@ describe("a new spare", () => {
 
   it.each<[string, ComposeServices]>([
     ["another service depends on it", { db: WORKER, app: needing("db:service_healthy:false") }],
+    ["it is a job that needs nothing", { init: WORKER, app: needing("init:service_completed_successfully:false") }],
+    [
+      "it is a server that needs another",
+      { db: {}, api: { ...VOLUME, ...needing("db:service_started:false") }, app: needing("api:service_started:false") },
+    ],
     ["it has a domain", { db: { ...WORKER, "weft.domain": "shop.example.com" } }],
     ["it has a port, and needs nothing", { db: VOLUME }],
     ["it has a port, and only waits for a job", { db: { ...VOLUME, ...needing("init:service_completed_successfully:false") } }],
@@ -179,13 +184,35 @@ describe("a new spare", () => {
       .at("b")
       .on.controller.projects.previewData({ name: "shop", ids: [], services, otherServices: [], folder: "/srv" });
     expect(preview.services).toMatchObject([{ name: "worker", role: "idle" }]);
-    expect(preview.explanation).toMatch(/data in \/data\..*weft\.copies: "true".*:ro/);
+    expect(preview.explanation).toMatch(/data in \/data\..*:ro.*different data.*weft\.copies: "true".*`weft project move shop\/worker b`/);
     const refusal = (): Promise<unknown> =>
       up(story, "b", { app: {}, worker }).catch((error: WeftError) => render(error.phrase, "compose"));
     const said = await refusal();
     expect(preview.explanation).toContain(`because ${said}.`);
     expect(await refusal()).toBe(said);
     expect(story.at("b").compose.runningOf("shop")).toEqual(["app"]);
+  });
+
+  it.each<[string, Labels, string]>([
+    ["a migration", VOLUME, "service_completed_successfully"],
+    ["a worker without ports", WORKER, "service_started"],
+  ])("is refused as %s, although another service waits for it", async (_, labels, condition) => {
+    const services = { db: {}, job: { ...labels, ...needing("db:service_healthy:false") }, app: needing(`job:${condition}:false`) };
+    await expect(up(await sharedWith(services), "b", services)).rejects.toThrow("service job would do nothing");
+  });
+
+  it.each<[string, boolean, Record<string, Record<string, string>>, boolean]>([
+    ["starts without ports if only the files have its dependent", true, { app: { db: "service_started" } }, true],
+    ["is refused with ports if only the files say what it needs", false, { db: { primary: "service_started" } }, false],
+  ])("%s, as with --no-deps", async (_, lacksPorts, inFiles, starts) => {
+    const story = await sharedWith({ db: VOLUME });
+    const { projects } = story.at("b").on.controller;
+    const { admit } = projects;
+    const firstStart = { lacksPorts, dependencies: async () => new Map(Object.entries(inFiles)) };
+    vi.spyOn(projects, "admit").mockImplementation((container) => admit({ ...container, firstStart }));
+    const start = up(story, "b", { db: VOLUME });
+    await (starts ? start : expect(start).rejects.toThrow("would do nothing"));
+    expect(story.at("b").compose.runningOf("shop")).toEqual(starts ? ["db"] : []);
   });
 
   it.each<[string, Labels]>([
