@@ -17,7 +17,7 @@ export function ownersOf(stored: readonly Ownership[], members: readonly Project
     // A laptop that tries out a new service mustn't get the data of the servers' project.
     const holders = inOrder.filter(({ node, mayDeploy, copies }) => copies.has(name) && (mayDeploy || [host, last?.owner].includes(node)));
     const heldSources = sorted(holders.flatMap(({ copies }) => copies.get(name)!.sources ?? []));
-    const owner = last?.owner ?? ownerOfSources(stored, heldSources) ?? firstOwner(stored, name, holders);
+    const owner = last?.owner ?? ownerOfSources(stored, heldSources) ?? firstOwner(name, holders);
     const ownersCopy = holders.find(({ node }) => node === owner)?.copies.get(name);
     // While the owner has no container, or Docker hasn't described it yet, it may still have data.
     const isOwnerKnown = ownersCopy?.hasData !== undefined && ownersCopy.copies !== undefined;
@@ -40,17 +40,7 @@ function ownerOfSources(stored: readonly Ownership[], sources: readonly string[]
 }
 
 /** A restored row may lack a service, so a copy that calls itself an owner or a spare stays one. Empty: there is no other. */
-function firstOwner(stored: readonly Ownership[], name: string, holders: readonly ProjectOnHost[]): string {
+function firstOwner(name: string, holders: readonly ProjectOnHost[]): string {
   const having = (role: ServiceCopy["role"]): ProjectOnHost[] => holders.filter(({ copies }) => copies.get(name)!.role === role);
-  const [answering] = [...having("owner"), ...having("copy")];
-  if (answering !== undefined) return answering.node;
-  const [starter] = [...having(undefined), ...having("own")];
-  const owner = ownerOfSpares(stored, starter ?? holders[0]);
-  return (having("spare").some(({ node }) => node === owner) ? undefined : owner) ?? starter?.node ?? "";
-}
-
-/** A host with nothing but spares starts the whole file, so that says nothing about where a release's new data belongs. */
-function ownerOfSpares(stored: readonly Ownership[], host: ProjectOnHost | undefined): string | undefined {
-  if (host === undefined || stored.some(({ owner }) => owner === host.node)) return undefined;
-  return stored.find(({ name, copies }) => copies !== "true" && host.copies.has(name) && host.copies.get(name)!.role !== "copy")?.owner;
+  return [...having("owner"), ...having("copy"), ...having(undefined), ...having("own")][0]?.node ?? "";
 }

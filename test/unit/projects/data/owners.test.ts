@@ -85,10 +85,10 @@ it.each([
   ["is renamed while the owner is down", "a up db app, a down, b up cache:db app, a up cache:db app", "a"],
   ["is added on another's volume", `${PLAIN}, b up cache:db, a up cache:db`, "a"],
   ["is renamed after a move", `${PLAIN}, a stop db, a move shop/db b, a up cache:db, b up cache:db`, "b"],
-  ["is new, and first starts beside a spare", `${PLAIN}, b up cache, a up cache`, "a"],
-  ["is new, and first starts with a spare after `down`", `${PLAIN}, b down, b up db cache app, a up cache`, "a"],
+  ["is new, and first starts beside a spare", `${PLAIN}, b up cache, a up cache`, "b"],
+  ["is new, and first starts with a spare after `down`", `${PLAIN}, b down, b up db cache app, a up cache`, "b"],
   ["is new, and first starts on a host without spares", "a up db app, b up app cache, a up cache", "b"],
-])("the data in use decides who owns a service that %s", async (_, steps, owner) => {
+])("the data in use, or else the first start, decides who owns a service that %s", async (_, steps, owner) => {
   const story = await toldOfMembers(steps);
   expect([story.finds("a", "cache"), story.finds("b", "cache")]).toEqual([owner, owner]);
 });
