@@ -22,7 +22,7 @@ import { command, type Diagnostic, diagnostic, type Phrase, remedy, say } from "
 import { checkDomainName, covers, isPrivateName, isWildcard } from "../net/domain.ts";
 import { containsPrefix } from "../net/prefix.ts";
 import { outdatedDoors } from "../previous-release/doors.ts";
-import { isNamesake } from "../records/domains.ts";
+import { isOfNamesakes } from "../records/domains.ts";
 import { DOOR, DOOR_LABEL, mayBeDoor, USUAL_BINDING } from "../records/doors.ts";
 import { prefixesIn } from "../records/private-visitors.ts";
 import type { Id, NetworkRecord, ServiceRecord } from "../records/records.ts";
@@ -407,8 +407,7 @@ export class Doors implements DoorHost {
     const { controller, cluster } = this.#options;
     const self = cluster.self === null ? undefined : cluster.nodes().find(({ isSelf }) => isSelf)?.node;
     if (self === undefined || mayDeploy(self)) return false;
-    const named = controller.doors.servicesWithDomains().filter(({ domains = [] }) => domains.some(({ name }) => name === domain.name));
-    return named.some((own) => named.some((other) => isNamesake(own, other)));
+    return isOfNamesakes(controller.doors.servicesWithDomains(), domain.name);
   }
 
   /** Names the sites with containers here that this host's own door can't serve as other hosts do. Their visitors may never come here. */

@@ -32,6 +32,8 @@ export interface OrdersOptions {
   /** The cluster's other hosts, which `hosts` lacks for a host's own domains. */
   readonly otherHosts: () => readonly DoorHostView[];
   readonly isHostOnly: (name: string) => boolean;
+  /** Reports whether the name is that of a separate copy's site, and of the cluster's project too. */
+  readonly isOfNamesake: (name: string) => boolean;
   /** The warning about a firewall on this host that drops visitors of this port of the door. */
   readonly firewall: (port: number) => string | null;
   readonly nameServers: () => readonly string[];
@@ -99,7 +101,8 @@ export function authorityFor(options: OrdersOptions): Authority {
       // A router's address may lead to any of the hosts behind it.
       const apart = (): DoorHostView[] => options.otherHosts().filter((host) => !host.public?.isNear);
       const others = options.isHostOnly(name) ? apart() : [];
-      return await (await reach()).whyUnreachable(name, probe, { ...surroundings(port), triesRouter, others });
+      const isOfNamesake = options.isOfNamesake(name);
+      return await (await reach()).whyUnreachable(name, probe, { ...surroundings(port), triesRouter, others, isOfNamesake });
     },
 
     async order(names, accountKey, take) {

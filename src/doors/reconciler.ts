@@ -24,7 +24,7 @@ import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
 import { isWildcard } from "../net/domain.ts";
 import type { Connector } from "../netns/health-probe.ts";
 import type { ProgramHost } from "../netns/programs.ts";
-import { hasDomains } from "../records/domains.ts";
+import { hasDomains, isOfNamesakes } from "../records/domains.ts";
 import { isDoor, mayBeDoor } from "../records/doors.ts";
 import type { ServiceRecord } from "../records/records.ts";
 import { type FileSources, keepCertificateFiles } from "./certificates/certificate-files.ts";
@@ -180,6 +180,7 @@ export class Reconciler {
           ...{ firewall: (port) => options.controller.doors.firewall(undefined, port), follow: () => this.follow() },
           otherHosts: () => this.hosts(true).filter(({ isSelf }) => !isSelf),
           isHostOnly: (name) => !isShared && !this.kinds().certified(true).has(name),
+          isOfNamesake: (name) => !isShared && isOfNamesakes(options.controller.doors.servicesWithDomains(), name),
         }),
       });
     this.#sides = [true, false].map((isShared) => ({

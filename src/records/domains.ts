@@ -51,6 +51,12 @@ export const hasDomains = ({ domains = [] }: Pick<ServiceRecord, "domains">): bo
 export const isNamesake = (own: Pick<ServiceRecord, "cluster" | "project">, other: Pick<ServiceRecord, "cluster" | "project">): boolean =>
   !own.cluster && other.cluster && own.project !== undefined && own.project === other.project;
 
+/** Reports whether a separate copy and the cluster's project both have a domain with this name. */
+export function isOfNamesakes(services: readonly ServiceRecord[], name: string): boolean {
+  const named = services.filter(({ domains = [] }) => domains.some((domain) => domain.name === name));
+  return named.some((own) => named.some((other) => isNamesake(own, other)));
+}
+
 /** Returns the error if the service has a new domain that leads to another one, or that is one too many. */
 export function takenDomain(before: ServiceRecord | null, after: ServiceRecord, all: Iterable<ServiceRecord>): WeftError | undefined {
   const [own, others] = [after.domains ?? [], [...all].filter(({ id }) => id !== after.id)];

@@ -64,6 +64,8 @@ const mayBeRouter = (address: string, hosts: readonly KnownHost[]): boolean =>
   isGlobalAddress(address) &&
   !hosts.some((host) => addressesOfHost(host).some((one) => isIpv6(one) === isIpv6(address) && isGlobalAddress(one)));
 
+const OTHER_DOMAIN = "the cluster's project has this domain too, so give this host's copy another one in its label weft.domain";
+
 function whyForeign(name: string, address: string, host: KnownHost | undefined, pointIt: string): string {
   if (host === undefined) return `${name} resolves to ${address}, whose front door gets its own certificate for that name: ${pointIt}`;
   return `host ${host.name} answers for ${name} with its own front door, which doesn't answer the cluster's challenges: check that it reaches a manager, or run \`weft node update --door on ${host.name}\``;
@@ -73,6 +75,7 @@ function whyForeign(name: string, address: string, host: KnownHost | undefined, 
  * Returns what would make the authority fail; null if nothing is known to. `replies`: by address.
  * `triesRouter`: an address that may be this host's router is worth an order whatever it answers, because from the LAN many
  * routers show their own page there, or refuse. `others`: the cluster's other hosts, if the name is host-only.
+ * `isOfNamesake`: the cluster's project of the same name has it too, and must keep its DNS record.
  */
 export function whyUnreachableIn(
   asked: string,
@@ -80,9 +83,10 @@ export function whyUnreachableIn(
   hosts: readonly KnownHost[],
   triesRouter = false,
   others: readonly KnownHost[] = [],
+  isOfNamesake = false,
 ): string | null {
   const name = domainText({ name: asked, path: "" });
-  const pointIt = whereToPoint(asked, hosts);
+  const pointIt = isOfNamesake ? OTHER_DOMAIN : whereToPoint(asked, hosts);
   if (replies.size === 0) return `${name} has no address in DNS yet: ${pointIt}`;
   for (const [address, reply] of replies) {
     // Hosts behind one router share its address.
@@ -205,11 +209,12 @@ export interface Surroundings {
   readonly hosts: readonly KnownHost[];
   readonly triesRouter?: boolean;
   readonly others?: readonly KnownHost[];
+  readonly isOfNamesake?: boolean;
 }
 
 /** Returns what would make the authority fail; null if nothing is known to. The text is about port 80, for either probe. */
 export async function whyUnreachable(name: string, probe: Probe, surroundings: Surroundings): Promise<string | null> {
-  const { nameServers, hosts, triesRouter, others } = surroundings;
+  const { nameServers, hosts, triesRouter, others, isOfNamesake } = surroundings;
   let addresses: string[];
   try {
     addresses = await addressesOf(name, nameServers);
@@ -217,7 +222,7 @@ export async function whyUnreachable(name: string, probe: Probe, surroundings: S
     return `cannot look up ${name} (${(error as NodeJS.ErrnoException).code}): check this host's DNS servers, and those of the domain`;
   }
   const replies = await Promise.all(addresses.sort().map(async (address) => [address, await ask(name, address, probe)] as const));
-  return whyUnreachableIn(name, new Map(replies), hosts, triesRouter, others);
+  return whyUnreachableIn(name, new Map(replies), hosts, triesRouter, others, isOfNamesake);
 }
 
 /**

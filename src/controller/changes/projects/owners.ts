@@ -115,6 +115,13 @@ function findTarget(context: Context, project: string, reference: string): Host 
     reference,
   );
   const target = hostFor(context, project, node);
+  const placement = placementOf(context, project);
+  const isSelf = node.id === cluster.self!.id;
+  const { membership } = (isSelf ? placement : placement.others.find((one) => one.node === node.id)) ?? {};
+  if (membership === "separate")
+    throw forbidden(
+      `host ${node.name} has a separate copy of project ${project}: run \`weft project share ${shellWord(project)}\` there first`,
+    );
   if (target.mayDeploy) return target;
   throw forbidden(`host ${node.name} may not deploy, so it can't own data: run \`weft node update --deploy on ${node.name}\` first`);
 }
@@ -131,7 +138,11 @@ function checkMove(project: string, entry: Ownership, parts: readonly ProjectOnH
 function afterMove(project: string, entry: Ownership, target: Host, parts: readonly ProjectOnHost[]): string[] {
   const { name } = entry;
   const copy = parts.find(({ node }) => node === target.node)?.copies.get(name);
-  const warnings = copy?.isRunning ? [] : [`${project}/${name} doesn't run on ${target.name}: start it there, with its data`];
+  // The managers don't see a copy that runs by itself.
+  const isMember = parts.some(({ node, membership }) => node === target.node && membership === "member");
+  const share = `run \`weft project share ${shellWord(project)}\` there, which brings a running copy onto them, and `;
+  const toStart = `${isMember ? "" : share}start it there, with its data`;
+  const warnings = copy?.isRunning ? [] : [`${project}/${name} doesn't run on the cluster's networks on ${target.name}: ${toStart}`];
   if ((copy ?? entry).copies === "true")
     return [...warnings, `other copies of ${project}/${name} still answer too: to end that, remove its label ${COPIES_LABEL}`];
   const answered = parts.filter(({ node, copies }) => {

@@ -91,5 +91,5 @@ export async function chooseSharing(context: Context, project: string, choice: N
   });
   context.log("info", choice === "shared" ? "project shared with the cluster" : "project separated from the cluster", { name: project });
   projectsOf(context).changed();
-  return afterChoice(context, project).map((phrase) => render(phrase));
+  return afterChoice(context, project, placement.membership).map((phrase) => render(phrase));
 }

@@ -72,8 +72,8 @@ export function previewShare(context: PlacementContext, project: string): ShareP
   return { membership, hosts: namesakeHosts(context, project), spares, hostOnlyNetworks };
 }
 
-/** What the user has to know after `weft project share` or `separate`. */
-export function afterChoice(context: PlacementContext, project: string): Phrase[] {
+/** What the user has to know after `weft project share` or `separate`. `before`: what this host was until then. */
+export function afterChoice(context: PlacementContext, project: string, before: Membership): Phrase[] {
   if (isUnknown(context, project)) return [say`no host has started a project ${project} yet: check its name with \`weft project ls\``];
   const { owners, others, here } = placementOf(context, project);
   const having = (role: string): typeof owners => owners.filter(({ name }) => here?.copies.get(name)?.role === role);
@@ -91,7 +91,7 @@ export function afterChoice(context: PlacementContext, project: string): Phrase[
   const services = spares.map(({ name }) => shellWord(name)).join(" ");
   const stop = command(`docker compose stop ${services}`);
   if (networks.length > 0) notes.push(say`to bring project ${project} to the cluster's network, ${recreateNetworks(networks)}`);
-  if (spares.length > 0)
+  if (spares.length > 0 && before !== "member")
     notes.push(say`new connections use the data on ${ownerNames(context, spares)}, but open ones may not: run ${stop}. Its volumes stay`);
   return notes;
 }

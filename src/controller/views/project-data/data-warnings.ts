@@ -116,7 +116,7 @@ function ofCopies(context: PlacementContext, placed: Placed, entry: Ownership): 
   const { role, hasData, copies = "true" } = here.copies.get(name) ?? {};
   const hosts = answering(placed, entry);
   if ((role !== "owner" && role !== "copy") || !hasData || copies === "true" || hosts.length === 0) return undefined;
-  const path = containerOf(context, project, name)?.dataPath ?? "a volume";
+  const path = containerOf(context, project, name)?.dataPath ?? "data";
   const warn = diagnostic("copies-differ", `${project}/${name}`);
   const choices = say`To use all copies, each with its own data, give it ${MANY}. If it only reads ${path}, mount that with \`:ro\``;
   return warn`the clients of ${project}/${name} see different data, because it runs here and on ${namesOf(hosts)}, each with its own ${path}: ${remedy`back up all copies. To keep only this host's in use, ${moveStep(project, name, here.name)}. ${choices}`}`;

@@ -20,9 +20,10 @@ export function whyIdle(context: PlacementContext, project: string, entry: Owner
     dataPath === undefined
       ? `It has no data here, so give it the same mounts and labels on ${owner}`
       : `It is a spare because it has data in ${dataPath}. If nothing writes there, mount that with \`:ro\` on all hosts`;
-  const toCopy = `If both copies may have different data, as a worker's or a replica's may, give it the label \`${COPIES_LABEL}: "true"\` on all hosts`;
+  const toCopy = `For a worker or a replica, but never for a database that clients write to, let each copy have different data with the label \`${COPIES_LABEL}: "true"\` on all hosts`;
   const move = command(`weft project move ${shellWord(`${project}/${name}`)} ${hostName(context, context.cluster!.self!.id)}`);
-  return say`${what}. ${toRead}. ${toCopy}. To move it here instead, stop it on ${owner}, and run ${move} on a manager`;
+  const toMove = say`To move it here, stop it on ${owner}, and run ${move} on a manager`;
+  return say`${what}. ${toRead}. ${toCopy}. Otherwise leave it out here, by starting the other services by name. ${toMove}`;
 }
 
 /** For a container that is about to run for the first time. Without Docker's list of its mounts, nothing is refused. */

@@ -49,7 +49,7 @@ function toKeepOwnData(context: PlacementContext, project: string): Phrase {
   const twins = movableHere(context, project).filter(({ owner }) => owner !== self && context.cluster!.node(owner) !== undefined);
   if (twins.length === 0) return say``;
   const move = command(`weft project move ${shellWord(project)} ${hostName(context, self)}`);
-  return say`. If both are one project, and the right data is here, stop the other copy, and run ${move} on a manager`;
+  return say`. If both are one project, and the right data is here, stop the other copy, run ${move} on a manager, and only then share it`;
 }
 
 function ofSeparate(context: PlacementContext, project: string): Diagnostic | undefined {

@@ -30,7 +30,9 @@ export const recreateNetworks = (networks: readonly NetworkRecord[]): Phrase =>
 export function namesakeHosts(context: PlacementContext, project: string): string[] {
   const { host, others, owners } = placementOf(context, project);
   const nodes = [...others.flatMap(({ node, membership }) => (membership === "member" ? node : [])), ...owners.map(({ owner }) => owner)];
-  return sorted((nodes.length > 0 ? nodes : [host ?? ""]).flatMap((id) => context.cluster?.otherNode(id)?.name ?? []));
+  const namesOf = (ids: readonly string[]): string[] => sorted(ids.flatMap((id) => context.cluster?.otherNode(id)?.name ?? []));
+  const names = namesOf(nodes);
+  return names.length > 0 ? names : namesOf([host ?? ""]);
 }
 
 /** Reports whether the project's networks with `ipam: { driver: weft }` stay on this host. */

@@ -251,6 +251,13 @@ describe("what would make a challenge fail", () => {
     }
   });
 
+  it("doesn't tell a separate copy to take the DNS record of the cluster's project", () => {
+    const why = whyUnreachableIn(NAME, new Map([[PUBLIC, { kind: "foreign" }]]), hosts("10.0.0.1").slice(0, 1), true, [], true);
+    expect(why).toMatch(
+      /that name: the cluster's project has this domain too, so give this host's copy another one in its label weft\.domain$/,
+    );
+  });
+
   const node = (number: number, name: string, address: string, more: object) => ({
     ...{ isSelf: number === 1, state: "ready" },
     node: { number, name, addresses: [address], labels: {}, features: ["public-addresses"], ...more },

@@ -28,7 +28,7 @@ describe("weft project move", () => {
 
   it("holds until the new owner has started", async () => {
     const story = await toldOfMembers("a up db app, b up app, a stop db, a move shop b");
-    expect(story.said).toEqual([expect.stringContaining("doesn't run on b")]);
+    expect(story.said).toEqual([expect.stringContaining("doesn't run on the cluster's networks on b: start it there")]);
     await story.tell("a down, a up db app");
     expect(story.databases()).toBe("a> b>");
     await story.tell("b up db");
@@ -67,6 +67,20 @@ describe("weft project move", () => {
     const story = await toldOfMembers(SITE, "a b l");
     await expect(story.tell(step)).rejects.toThrow(message);
     expect(story.databases()).toBe("a>a b>a");
+  });
+
+  it("refuses a host that it knows to be separate", async () => {
+    const story = await told("b up db app, b stop db, a separate, a up db app");
+    await expect(story.tell("a move shop a")).rejects.toThrow("host a has a separate copy of project shop: run `weft project share shop`");
+    expect(ownerOf(story)).toBe("b");
+  });
+
+  it("names `share` for a host whose copy runs by itself", async () => {
+    const story = await told("a up db app, c up db app, c join, a down, a move shop c", "a b");
+    expect(story.said).toEqual([expect.stringContaining("run `weft project share shop` there")]);
+    expect(story.at("c").on.controller.projects.previewShare("shop")).toMatchObject({ hosts: ["a"], hostOnlyNetworks: ["shop_default"] });
+    await story.tell("c share, c recreate, a up app");
+    expect([story.databases(), story.codes()]).toEqual(["a>c c>c", []]);
   });
 });
 

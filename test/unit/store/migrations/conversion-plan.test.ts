@@ -17,7 +17,6 @@ it("turns the first format into today's, and can be repeated", () => {
   expect(migrated).toEqual({
     ...COMMON,
     format: 2,
-    identity: { id: "", whyNone: "", otherId: "" },
     keepsClosed: false,
     found: { "/b": null },
     to: { files: ["/a", "/b"], texts: { "/b": "new" }, previous: null, conversion: null },
