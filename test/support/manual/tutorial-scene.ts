@@ -10,6 +10,7 @@ import { FEED_HOSTS } from "../apps/recipes.ts";
 import type { Background, Lab } from "../hosts.ts";
 import { INTERNET, StockLan } from "../stock/stock-lan.ts";
 import { StockMachine, USER } from "../stock/stock-machine.ts";
+import { FOR_NODE } from "../stock/stock-systems.ts";
 
 export const DOMAIN = "news.example.com";
 export const FEED_TITLE = "Headlines of the day";
@@ -43,7 +44,7 @@ async function server(lan: StockLan, name: string): Promise<StockMachine> {
 /** It has no npm, so weft-cli is unpacked. test/nightly/client-package.test.ts installs it. */
 async function laptop(lan: StockLan): Promise<StockMachine> {
   const machine = await StockMachine.boot(lan, "laptop");
-  await machine.install("openssh-client");
+  await machine.install("openssh-client", ...FOR_NODE);
   copyFileSync(join(await nodeFor(debianArchitecture()), "bin/node"), join(lan.shared, "node"));
   const install = `cd /usr/local; tar -xf "/share/$0" -C lib; chmod +x lib/package/bin/weft.cjs
     ln -s ../lib/package/bin/weft.cjs bin/weft; ln -s /share/node bin`;
