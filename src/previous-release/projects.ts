@@ -5,12 +5,12 @@ type Named = { readonly name: string };
 type Copy = Named & { readonly hasData?: boolean; readonly role?: string; readonly isRunning?: true };
 type Entry = Named & { readonly owner: string; readonly since?: string; readonly moved?: object };
 
-interface Claim {
+interface PublishedClaim {
   readonly services: readonly { readonly domains: readonly { readonly name: string; readonly path: string }[] | null }[];
   readonly data?: { readonly membership: string; readonly services: readonly Copy[] };
 }
 
-const domainsIn = (claims: readonly Claim[]): string[] =>
+const domainsIn = (claims: readonly PublishedClaim[]): string[] =>
   [...new Set(claims.flatMap(({ services }) => services.flatMap(({ domains }) => domains ?? []).map(domainText)))].sort();
 
 /** 0.7.0 only asks whether a copy has this time. */
@@ -23,7 +23,7 @@ function wordFor(copy: Copy | undefined): string {
 }
 
 /** Adds the words for roles, and the fields that the schema of 0.7.0 requires. */
-export function withPreviousWords<One extends Claim>(claim: One, owners: readonly Entry[]): One {
+export function withPreviousWords<One extends PublishedClaim>(claim: One, owners: readonly Entry[]): One {
   if (claim.data === undefined) return claim;
   const { membership, services } = claim.data;
   const having = (role: string): string[] => services.filter((one) => one.role === role).map(({ name }) => name);
@@ -39,7 +39,11 @@ export function withPreviousWords<One extends Claim>(claim: One, owners: readonl
  * Completes the entries of a row of owners. 0.7.0 recognises a spare by `domains`, and never takes over from an owner that isn't in `had`.
  * With `isChosen`, a former owner gives its clients up.
  */
-export function withPreviousFields<One extends Entry>(entries: readonly One[], before: readonly Entry[], claims: readonly Claim[]): One[] {
+export function withPreviousFields<One extends Entry>(
+  entries: readonly One[],
+  before: readonly Entry[],
+  claims: readonly PublishedClaim[],
+): One[] {
   const domains = domainsIn(claims.filter(({ data }) => data?.membership === "member"));
   return entries.map((entry) => {
     const last: (Entry & { domains?: string[]; isReplicated?: true }) | undefined = before.find(({ name }) => name === entry.name);

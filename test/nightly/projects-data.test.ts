@@ -138,7 +138,8 @@ it("is out of reach for a laptop's separate copy, and never reaches that", async
   ]);
   await inProject(laptop, "docker compose stop db");
   expect((await laptop.type(add.replace("of the laptop", "while stopped"))).output).not.toBe("201");
-  expect([await codesOf(a), await listed(laptop, "news")]).toEqual([[], expect.stringContaining("separate here")]);
+  expect(await codesOf(a)).toEqual([]);
+  expect(await listed(laptop, "news")).toContain("separate here");
   await inProject(laptop, "docker compose down");
 });
 
@@ -167,5 +168,6 @@ it("only moves back with that command, even if the owner's container is removed"
   await a.must("weft project move news/db a");
   for (const machine of [a, b]) await inProject(machine, "docker compose up -d --no-deps app");
   await expectAllRows(2);
-  expect([await storedOn(a), await codesOf(a)]).toEqual([expect.arrayContaining(acknowledged), []]);
+  expect(await storedOn(a)).toEqual(expect.arrayContaining(acknowledged));
+  expect(await codesOf(a)).toEqual([]);
 });

@@ -124,7 +124,8 @@ it("adds a host with README.md's steps", async () => {
   for (const machine of [a, b]) await shop.sign(machine);
   await shop.add(b, "from-b");
   await expect.poll(() => pagesOf("shop.example.com"), WAITING).toEqual(["a 200", "b 200"]);
-  expect([await shop.rowsOn(a), await shop.rowsOn(b)]).toEqual(["alone from-b", ""]);
+  expect(await shop.rowsOn(a)).toEqual("alone from-b");
+  expect(await shop.rowsOn(b)).toEqual("");
   await expectNoWarnings(a, b);
 });
 
@@ -135,7 +136,8 @@ it("refuses a laptop's `run --no-deps` until it shares the project", async () =>
   await shop.run(laptop, share);
   // Older versions of Docker start the program before its names work.
   await shop.run(laptop, job(`timeout 60 sh -c 'until wget -qO- -T 2 http://db:5432/; do sleep 1; done; ${adding("on-purpose")}'`));
-  expect([await shop.rowsOn(a), await shop.rowsOn(laptop)]).toEqual(["alone from-b on-purpose", ""]);
+  expect(await shop.rowsOn(a)).toEqual("alone from-b on-purpose");
+  expect(await shop.rowsOn(laptop)).toEqual("");
 });
 
 describe("copies of files with the same id", () => {
@@ -150,7 +152,8 @@ describe("copies of files with the same id", () => {
     const { share } = await wiki.expectRefusal(b, "docker compose up -d");
     await wiki.run(b, `${share} && ${share} && docker compose up -d`);
     await wiki.add(b, "from-b");
-    expect([await wiki.rowsOn(a), await wiki.rowsOn(b)]).toEqual(["first from-b", ""]);
+    expect(await wiki.rowsOn(a)).toEqual("first from-b");
+    expect(await wiki.rowsOn(b)).toEqual("");
     await expect.poll(() => listed(a, "wiki"), WAITING).toMatch(/ db on a \(spare on b\)$/);
   });
 
@@ -160,7 +163,8 @@ describe("copies of files with the same id", () => {
     await wiki.run(c, `${separate} && docker compose up -d`);
     await wiki.sign(c);
     await wiki.add(c, "staged");
-    expect([await wiki.rowsOn(a), await wiki.rowsOn(c)]).toEqual(["first from-b", "staged"]);
+    expect(await wiki.rowsOn(a)).toEqual("first from-b");
+    expect(await wiki.rowsOn(c)).toEqual("staged");
     await expect.poll(() => pagesOf("staging.example.com"), WAITING).toEqual(["c 200"]);
     await expectNoWarnings(a, c);
   });
@@ -186,7 +190,8 @@ it("keeps a copy with another id apart without a command, also while it has no d
   expect((await laptop.type("weft project share wiki")).code).toBe(1);
   await wiki.run(laptop, "docker compose rm -sf db");
   expect((await laptop.type(`docker exec wiki-web-1 ${adding("lost")}`)).output).toMatch(/^wget: /);
-  expect([await wiki.rowsOn(a), await wiki.rowsOn(laptop)]).toEqual(["first from-b again-from-b", "mine"]);
+  expect(await wiki.rowsOn(a)).toEqual("first from-b again-from-b");
+  expect(await wiki.rowsOn(laptop)).toEqual("mine");
   await expectNoWarnings(a, laptop);
   await expectRemedy(
     "project-other",

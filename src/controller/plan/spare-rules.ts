@@ -13,10 +13,10 @@ import type { EndpointRecord, Id, SandboxRecord } from "../../records/records.ts
 import type { PlanContext } from "../state/plan-context.ts";
 import { addressesOf } from "./policies.ts";
 
-type Records = Pick<PlanContext, "cluster" | "spares" | "state">;
+type SpareRuleContext = Pick<PlanContext, "cluster" | "spares" | "state">;
 
 /** The addresses on the endpoint's network to which it may not connect. Empty: its sandbox is no spare. */
-export function closedAddresses({ cluster, spares, state }: Records, { sandboxId, networkId }: EndpointRecord): string[] {
+export function closedAddresses({ cluster, spares, state }: SpareRuleContext, { sandboxId, networkId }: EndpointRecord): string[] {
   const project = spares.get(sandboxId ?? "");
   if (project === undefined) return [];
   const ownSandbox = (id: Id | null): SandboxRecord | undefined => {
@@ -35,7 +35,7 @@ export function closedAddresses({ cluster, spares, state }: Records, { sandboxId
 }
 
 /** The rules of a spare's list. `list`: its number at the endpoint. */
-export function spareRules(context: Records, endpoint: EndpointRecord, list: number): RuleDeclaration[] {
+export function spareRules(context: SpareRuleContext, endpoint: EndpointRecord, list: number): RuleDeclaration[] {
   const holes = closedAddresses(context, endpoint)
     .map((text) => parseAddress(text))
     .map((address) => prefixOf(address, addressBits(address.family)));

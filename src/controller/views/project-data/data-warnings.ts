@@ -15,7 +15,7 @@ import type { ViewContext } from "../../state/context.ts";
 import { listedOf } from "../../state/projects.ts";
 import { hostName, separate } from "./membership-texts.ts";
 
-type Records = PlacementContext & Pick<ViewContext, "grandfathering">;
+type DataWarningContext = PlacementContext & Pick<ViewContext, "grandfathering">;
 
 /** A project of which this host is a member, with containers on the cluster's networks. */
 interface Placed extends Placement {
@@ -37,7 +37,7 @@ const moveStep = (project: string, service: string, host: string, flags = ""): P
 const containerOf = (context: PlacementContext, project: string, name: string): ListedContainer | undefined =>
   listedOf(context, project).find(({ composeName }) => composeName === name);
 
-export function dataWarnings(context: Records): Diagnostic[] {
+export function dataWarnings(context: DataWarningContext): Diagnostic[] {
   const ofProjects = placedProjects(context).flatMap((project) => {
     const { here, ...placement } = placementOf(context, project);
     if (here === null || placement.membership !== "member") return [];
@@ -48,7 +48,7 @@ export function dataWarnings(context: Records): Diagnostic[] {
   return [...ofSpares(context), ...ofProjects];
 }
 
-function ofSpares(context: Records): Diagnostic[] {
+function ofSpares(context: DataWarningContext): Diagnostic[] {
   return sharedContainers(context).flatMap(({ sandbox, project, composeName: name }) => {
     // A clone has its own warning, with the only remedies that work there.
     if (roleHere(context, { project, composeName: name }) !== "spare" || context.cluster?.self?.isClone) return [];

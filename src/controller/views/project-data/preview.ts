@@ -20,7 +20,7 @@ import { whyIdle } from "./idle-spares.ts";
 import { alreadyThere, share, toChoose, whyOther, whyRefused } from "./membership-texts.ts";
 import { localNetworksOf, namesakeHosts, recreateNetworks } from "./namesakes.ts";
 
-type Records = Pick<ViewContext, "state" | "cluster" | "features">;
+type PreviewContext = Pick<ViewContext, "state" | "cluster" | "features">;
 
 /** The fields of these three are those of project.proto's messages for PreviewData. */
 export interface PreviewRequest {
@@ -57,7 +57,7 @@ interface Outcome {
 /** In place of the id of the project's network in the cluster. */
 const PLANNED_NETWORK = "planned";
 
-export function previewData(context: Records, request: PreviewRequest): DataPreview {
+export function previewData(context: PreviewContext, request: PreviewRequest): DataPreview {
   const { name: project, ids, services, otherServices, folder } = request;
   const id = idOrMistake(project, ids);
   if (id instanceof WeftError) throw id;
@@ -102,7 +102,7 @@ function roleOf(placement: Placement | undefined, name: string, isRequested: boo
   return hasData || copy === undefined ? "own" : "stateless";
 }
 
-function plannedContainer(context: Records, project: string, service: PlannedService, data: DataFound | undefined): ListedContainer {
+function plannedContainer(context: PreviewContext, project: string, service: PlannedService, data: DataFound | undefined): ListedContainer {
   const external = [...context.state.networks.values()].filter(({ name, composeName }) =>
     service.externalNetworks.includes(composeName ?? name),
   );
@@ -120,7 +120,7 @@ function plannedContainer(context: Records, project: string, service: PlannedSer
 
 /** Takes the steps of a start: the claim for the network, the admission of the first container, and the roles. */
 function outcomeOf(
-  context: Records,
+  context: PreviewContext,
   { name: project, services, shared = false }: PreviewRequest,
   id: string | undefined,
   planned: readonly ListedContainer[],
@@ -165,7 +165,7 @@ function outcomeOf(
 }
 
 /** If the project has an id, this host's earlier one doesn't count, so that files with another one are still another project. */
-function afterShare(context: Records, project: string, sharing: Sharing): Sharing {
+function afterShare(context: PreviewContext, project: string, sharing: Sharing): Sharing {
   const { host, id } = placementOf(context, project);
   return asMember({ ...sharing, ...(id !== undefined && { id }) }, context.cluster?.self?.id, host);
 }
@@ -175,7 +175,7 @@ const refused = (why: Phrase): Outcome => ({
   explanation: say`It wouldn't start on the cluster's networks: ${why}.`,
 });
 
-function whyLocal(context: Records, project: string): Phrase {
+function whyLocal(context: PreviewContext, project: string): Phrase {
   const what = say`No network of these services spans the cluster, so their data stays here`;
   const hosts = someOf(namesakeHosts(context, project));
   if (hosts === "") return say`${what}. To change that, run \`weft project convert --cluster\`.`;
