@@ -12,7 +12,7 @@ import { domainText } from "../net/domain.ts";
 import { formatPrefix, parsePrefix } from "../net/prefix.ts";
 import { bareAddress } from "../net/text.ts";
 import { requestedWords } from "../policy/words.ts";
-import { ENCRYPTED_OPTION } from "../records/roles.ts";
+import { ENCRYPTED_OPTION } from "../records/encryption.ts";
 import { checkWakeBy } from "../records/service-texts.ts";
 import type { CliSession } from "./session.ts";
 

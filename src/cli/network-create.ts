@@ -135,9 +135,6 @@ async function create(session: CliSession, name: string, flags: CreateFlags): Pr
     : session.client.call("network", "Create", request));
   session.reportWarnings(warnings);
   session.print(`${network!.id}\n`);
-  // Scripts that have always got a plain network needn't hear of it.
-  if (session.host.stdoutIsTerminal && network!.driver === "overlay" && !("encrypted" in network!.options) && warnings.length === 0)
-    session.report(`network ${name} isn't encrypted between hosts: to encrypt it, create it with --opt encrypted`);
 }
 
 export function registerCreate(parent: Command, host: CliRun): void {
@@ -147,8 +144,8 @@ export function registerCreate(parent: Command, host: CliRun): void {
     examples: [
       "weft network create web                                           # a bridge network; Weft chooses the subnet",
       "weft network create --ipv6 --subnet fd00:1::/64 --internal lab    # IPv4 and IPv6, without access to the outside",
-      "weft network create -d overlay prod                               # across hosts, over VXLAN",
-      "weft network create -d overlay --opt encrypted secret             # the same, encrypted",
+      "weft network create -d overlay prod                               # across hosts, encrypted",
+      "weft network create -d overlay --opt encrypted=false bulk         # the same, in plain VXLAN",
       "weft network create -d overlay --docker shop                       # across hosts, and for Docker's containers",
       "weft network create -d routed --subnet 10.244.0.0/16 pods          # across hosts; each host gets its own 10.244.N.0/24",
       "weft network create -d routed --encapsulate never --subnet 10.245.0.0/16 plain    # the same, without VXLAN",

@@ -78,6 +78,8 @@ export interface HostFacts {
   /** As in the host's row. Absent or empty: the row keeps what it has. */
   readonly doorReport?: string;
   /** As in the host's row. */
+  readonly encryptionReports?: Readonly<Record<string, string>>;
+  /** As in the host's row. */
   readonly lacksDisk?: boolean;
   /** As in the host's row, which keeps it once it is set. */
   readonly mayBeAbsent?: boolean;

@@ -175,6 +175,8 @@ const node = row({
   caddy: z.string().exactOptional(),
   /** What it tells the front doors of other hosts: see src/doors/cluster/host-reports.ts. Absent: nothing. */
   doorReport: z.string().exactOptional(),
+  /** By the ids of the overlays that await their encryption: what it has found. A network is missing until the host has looked at it. */
+  encryptionReports: z.record(z.string(), z.string()).exactOptional(),
   /** Set while its disk is full, read-only or failing. */
   lacksDisk: z.literal(true).exactOptional(),
   joinedAt: z.string(),

@@ -17,6 +17,7 @@ const NAME = /^[^\s\p{C}]{0,255}$/u;
 const WORD = /^[\w.+-]{1,64}$/;
 const LINE = /^[^\p{C}\u2028\u2029]{0,1000}$/u;
 export const FEATURES_MAX = 100;
+const REPORTS_MAX = 1000;
 const SERVICES_MAX = 1000;
 const SHOWN_MAX = 64;
 /** A sandbox that publishes a thousand single ports has 50 KB. */
@@ -45,7 +46,8 @@ export const refuseHostName = (name: string): WeftError =>
 
 /** The parts of a host's description that are stored. Everything else stays as in `before`. */
 export function acceptable(facts: HostFacts, before: NodeRow): HostFacts & { readonly name: string } {
-  const { name = "", version, vxlanPort, clusterPort, authority = "", features = [] } = facts;
+  const { name = "", version, vxlanPort, clusterPort, authority = "", features = [], encryptionReports = {} } = facts;
+  const reports = Object.entries(encryptionReports).filter((texts) => texts.every(isWord));
   const isPort = (port: number): boolean => Number.isInteger(port) && port >= 1 && port <= PORT_MAX;
   return {
     ...facts,
@@ -55,6 +57,7 @@ export function acceptable(facts: HostFacts, before: NodeRow): HostFacts & { rea
     clusterPort: isPort(clusterPort) ? clusterPort : before.clusterPort,
     authority: isWord(authority) ? authority : "",
     features: features.filter(isWord).slice(0, FEATURES_MAX),
+    encryptionReports: Object.fromEntries(reports.slice(0, REPORTS_MAX)),
   };
 }
 

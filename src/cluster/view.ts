@@ -81,7 +81,7 @@ export interface ClusterView {
   whyNoManager(): string | null;
   /** Stores the network for all hosts. */
   createNetwork(network: NetworkRecord): Promise<void>;
-  /** Changes its policies on all hosts, or encrypts it. */
+  /** Changes its policies on all hosts, or decides whether it is encrypted. */
   changeNetwork(change: NetworkChange): Promise<void>;
   /** Removes it from all hosts. Rejects with FORBIDDEN if one of them has an endpoint on it. */
   removeNetwork(network: NetworkRecord): Promise<void>;
@@ -160,6 +160,8 @@ export interface ClusterHost extends Grantor, HostAnswers {
   isUntried(node: NodeId): boolean;
   /** What other hosts must know to choose the subnets and MTU of networks. */
   link(): Pick<NodeRow, "attached" | "mtuBytes">;
+  /** For this host's row. */
+  encryptionReports?(): Readonly<Record<Id, string>>;
   /** All addresses that this host has on the cluster's networks, including those of its own services. */
   ownAddresses(): readonly NetworkAddress[];
   /** Stops keeping these addresses, because others have them. Reports whether it kept any. */

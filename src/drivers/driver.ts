@@ -63,6 +63,9 @@ export interface DriverHost {
   randomBytes(count: number): Uint8Array;
 }
 
+/** What decides how long the headers of a tunnel are. */
+export type TunnelHost = Pick<DriverHost, "underlay" | "hasIpv6Alone">;
+
 export type NetworkDraft = Omit<NetworkRecord, "driverState">;
 
 export interface EndpointDraft {
@@ -168,10 +171,10 @@ export interface Driver {
   admitsHosts?(network: NetworkRecord): boolean;
   /** Whether static peers belong to its networks. */
   readonly hasPeers: boolean;
-  /** Reports whether the network's frames leave the host encrypted. If so, only peers with keys take part. Absent: never. */
-  encrypts?(network: NetworkRecord): boolean;
   /** Returns the same network with encryption, and with an MTU that leaves room for it. Absent: its networks can't change that way. */
   encrypted?(network: NetworkRecord, host: DriverHost): NetworkRecord;
+  /** Reports whether encryption would leave a link with this MTU less room than the network's option or IPv6 needs. */
+  lacksRoomToEncrypt?(network: NetworkRecord, host: TunnelHost, linkMtuBytes: number): boolean;
   /** Returns the same network with VNIs that are free on this host. Absent: its networks have none. */
   renumbered?(network: NetworkRecord, host: DriverHost): NetworkRecord;
   /** Reports whether the driver has chosen the network's VNIs, and not the user. */

@@ -61,9 +61,6 @@ export const isMesh = ({ role, cluster }: Pick<NetworkRecord, "role" | "cluster"
 /** Reports whether the network gives sandboxes on overlays egress. */
 export const isEgress = ({ role }: Pick<NetworkRecord, "role">): boolean => role === "egress";
 
-/** The option of overlays for encryption. Whether a network is encrypted without it depends on where it is created. */
-export const ENCRYPTED_OPTION = "encrypted";
-
 /** On networks created for one of Docker's, with its id. */
 export const DOCKER_NETWORK_LABEL = "com.docker.network.id";
 /** Reports whether the network was created for one of Docker's, such as a Compose project's. Only that host's Docker knows it. */

@@ -35,6 +35,7 @@ import { acceptableLocation, FEATURES_MAX, isHostName, isWord, refuseHostName, s
 import { holdersOf, othersAt, ownAddresses, without } from "./holders.ts";
 import type { Ledger } from "./ledger.ts";
 import { conflictsWith } from "./networks.ts";
+import { refusePublicPlain } from "./public-plain.ts";
 import type { Tokens } from "./tokens.ts";
 
 /** The longest part of a host's name that leaves room for a number. */
@@ -87,6 +88,7 @@ export async function admit(
     if (request.isRoaming && request.location?.public === undefined && token.role === "manager")
       throw refuseRoaming(request.name, request.clusterPort, "join again. Or let it join as a worker");
     checkFits(replica, request, before, away);
+    refusePublicPlain(replica, { ...request, ...acceptableLocation(request.location), addresses: ownAddresses(request.addresses) }, before);
     refusePortableManager({ ...request, role: token.role }, replica.nodes.values());
     return { before, token, isRepeated };
   };

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { addressInUse, alreadyExists, forbidden, invalidArgument, notFound, unavailable, type WeftError } from "../../base/errors.ts";
 import { DEFAULT_IPAM, NULL_IPAM } from "../../ipam/ipam.ts";
 import { parsePrefix, prefixesOverlap } from "../../net/prefix.ts";
+import { isUndecided } from "../../records/encryption.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
@@ -79,29 +80,27 @@ export async function createNetwork(ledger: Ledger, network: NetworkRecord): Pro
   });
 }
 
-const isEncrypted = ({ driverState }: NetworkRecord): boolean => driverState.encrypted === true;
+const decidesEncryption = ({ before, after }: NetworkChange): boolean => isUndecided(before) && !isUndecided(after);
 
 /** Reports whether the stored network has the change. */
-export const hasChange = (stored: NetworkRecord | undefined, { before, after }: NetworkChange): boolean =>
-  isEncrypted(after) && !isEncrypted(before)
-    ? stored === undefined || isEncrypted(stored)
-    : isDeepStrictEqual(stored?.policies, after.policies);
+export const hasChange = (stored: NetworkRecord | undefined, change: NetworkChange): boolean =>
+  decidesEncryption(change) ? stored === undefined || !isUndecided(stored) : isDeepStrictEqual(stored?.policies, change.after.policies);
 
-async function encryptNetwork(ledger: Ledger, { id, name, options, driverState }: NetworkRecord): Promise<void> {
+async function decideEncryption(ledger: Ledger, { id, name, options, driverState }: NetworkRecord): Promise<void> {
   const key = networkKey(id);
   await ledger.change(() => {
     const current = ledger.replica.networks.get(id);
     if (current === undefined) throw notFound(`network ${name} was removed from the cluster`);
     // Each manager may ask for it.
-    if (isEncrypted(current)) return { checks: [key], puts: [], deletes: [], result: undefined };
+    if (!isUndecided(current)) return { checks: [key], puts: [], deletes: [], result: undefined };
     const changed = { ...current, options, driverState } as unknown as Json;
     return { checks: [key], puts: [[key, changed]], deletes: [], result: undefined };
   });
 }
 
-/** Encrypts a plain network, or copies the policies and Compose's names. Nothing else can change. */
+/** Decides whether a network is encrypted, or copies the policies and Compose's names. Nothing else can change. */
 export async function changeNetwork(ledger: Ledger, { before, after }: NetworkChange): Promise<void> {
-  if (isEncrypted(after) && !isEncrypted(before)) return await encryptNetwork(ledger, after);
+  if (decidesEncryption({ before, after })) return await decideEncryption(ledger, after);
   const { id, name } = before;
   const key = networkKey(id);
   await ledger.change(() => {

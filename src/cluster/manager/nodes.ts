@@ -293,7 +293,7 @@ const changed = (before: NodeRow, after: NodeRow): [string, NodeRow][] =>
 
 /** The host's row with its current version and abilities, and with its ports and its link. */
 function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
-  const { authority, features, relays, caddy, lacksDisk, public: outside, site, isRemote, ...known } = before;
+  const { authority, features, relays, caddy, lacksDisk, encryptionReports, public: outside, site, isRemote, ...known } = before;
   const { vxlanPort, clusterPort, version, attached = [], mtuBytes = 0, replacedAt = "" } = facts;
   const subnets = attached.flatMap((text) => tryParsePrefix(text) ?? []).slice(0, ATTACHED_MAX);
   return {
@@ -304,6 +304,7 @@ function withAbilities(before: NodeRow, facts: HostFacts): NodeRow {
     ...acceptableLocation(facts.location),
     ...(facts.relays ? { relays: true } : {}),
     ...(facts.doorReport && facts.doorReport.length <= DOOR_REPORT_MAX ? { doorReport: facts.doorReport } : {}),
+    ...(Object.keys(facts.encryptionReports ?? {}).length > 0 ? { encryptionReports: facts.encryptionReports! } : {}),
     ...(facts.lacksDisk ? { lacksDisk: true } : {}),
     ...(facts.mayBeAbsent ? { mayBeAbsent: true } : {}),
     ...(replacedAt > (before.replacedAt ?? "") && ISO_TIME.test(replacedAt) ? { replacedAt } : {}),

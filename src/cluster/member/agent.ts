@@ -527,6 +527,7 @@ export class Agent {
       ...(location && { location }),
       ...(replacedAt && { replacedAt }),
       ...this.#host?.link(),
+      encryptionReports: this.#host?.encryptionReports?.() ?? {},
     };
   }
 

@@ -36,7 +36,10 @@ export async function configureOrWarn(context: ApplyContext, network: NetworkRec
 
 /** Configures the interfaces that the host has on the network, and lets the host's programs reach published ports through them. */
 export async function configureHostInterfaces(
-  context: Pick<ApplyContext, "cluster" | "drivers" | "keys" | "log" | "namespaces" | "nat" | "ranges" | "state" | "underlay">,
+  context: Pick<
+    ApplyContext,
+    "cluster" | "drivers" | "grandfathering" | "keys" | "log" | "namespaces" | "nat" | "ranges" | "state" | "underlay"
+  >,
   network: NetworkRecord,
 ): Promise<void> {
   // The subnets of the cluster's networks were chosen elsewhere. `auditOverlaps` warns about conflicts.

@@ -5,15 +5,19 @@
 import { alreadyExists, invalidArgument, notFound } from "../../base/errors.ts";
 import type { PeerSecret } from "../../keys/key-service.ts";
 import { addressRange, canonicalAddress, formatAddress, parseAddress } from "../../net/address.ts";
+import { isUndecided } from "../../records/encryption.ts";
 import type { NetworkRecord, PeerRecord } from "../../records/records.ts";
 import { peerKey } from "../../store/keys.ts";
 import { auditOverlaps } from "../apply/overlaps.ts";
 import { settle } from "../apply/settle.ts";
-import { checkPeerKeys } from "../plan/peers.ts";
+import { networksToEncrypt, refuseKeysOnPlain } from "../checks/plain-traffic.ts";
+import { checkPeerKeys, hasKeys } from "../plan/peers.ts";
 import { attempt, commit, commitThenApply, put } from "../state/commit.ts";
 import type { Context } from "../state/context.ts";
-import { exclusive, NETWORKS_LOCK } from "../state/locks.ts";
+import { exclusive, NETWORKS_LOCK, networkLock } from "../state/locks.ts";
 import { findNetwork } from "../views/networks.ts";
+import { otherHostsOf } from "./endpoints/meeting.ts";
+import { encryptHostNetwork } from "./networks/encrypt.ts";
 
 export async function addPeer(
   context: Context,
@@ -27,16 +31,21 @@ export async function addPeer(
   const peerPort = port || underlay.vxlanPort;
   if (!Number.isInteger(peerPort) || peerPort < 1 || peerPort > 65535)
     throw invalidArgument(`invalid port ${port}: use a number from 1 to 65535`);
-  return context.locks.run([exclusive(NETWORKS_LOCK)], async () => {
+  const undecided = [...context.state.networks.values()].filter(isUndecided);
+  return context.locks.run([NETWORKS_LOCK, ...undecided.map(networkLock)].map(exclusive), async () => {
     const network = findPeerNetwork(context, networkReference);
     const key = peerKey(network?.id ?? null, address);
     if (context.state.peers.has(key))
       throw alreadyExists(`peer ${address} ${scopeOf(network)} already exists: remove it first to change its port or keys`);
     if (secret !== undefined) await forgetKeys(context); // because a crash may have left an old secret
     checkPeerKeys(context, address, peerPort, network, secret);
+    if (secret !== undefined) refuseKeysOnPlain(network, address);
+    const isKeyed = secret !== undefined || hasKeys(context, { address });
+    const plain = networksToEncrypt(context, { address, hasKeys: isKeyed, network });
     const peer: PeerRecord = { address, port: peerPort, networkId: network?.id ?? null, createdAt: context.clock.nowIso() };
     if (secret !== undefined) await context.keys!.setPeer(address, peerPort, secret);
     try {
+      for (const one of plain) await encryptHostNetwork(context, one);
       await commitThenApply(context, {
         what: `peer ${address}`,
         commit: () => commit(context, [put(key, peer)]),
@@ -49,6 +58,7 @@ export async function addPeer(
       throw error;
     }
     await attempt(context, "comparing subnets with the peer's address", () => auditOverlaps(context));
+    otherHostsOf(context).peersChanged();
     context.log("info", "peer added", { address, port: peerPort, network: network?.name ?? "all", keys: secret?.kind ?? "none" });
     return peer;
   });
@@ -78,6 +88,7 @@ export async function removePeer(context: Context, addressText: string, networkR
     }
     await attempt(context, "removing the peer's secret", () => forgetKeys(context, [address]));
     await attempt(context, "comparing subnets with the peers' addresses", () => auditOverlaps(context));
+    otherHostsOf(context).peersChanged();
     context.log("info", "peer removed", { address, network: network?.name ?? "all" });
     return peer;
   });

@@ -31,7 +31,7 @@ import { returningAddresses } from "./return-routes.ts";
 
 export type BackendContext = Pick<
   PlanContext,
-  "state" | "drivers" | "members" | "cluster" | "remoteEndpoints" | "leavingElsewhere" | "keys" | "underlay"
+  "state" | "drivers" | "members" | "cluster" | "remoteEndpoints" | "leavingElsewhere" | "keys" | "underlay" | "grandfathering"
 >;
 
 /** A member, or one endpoint of it. */

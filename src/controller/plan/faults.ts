@@ -11,7 +11,10 @@ import type { PlanContext } from "../state/plan-context.ts";
 import { networkDeclaration } from "./networks.ts";
 import { addressesOf, ownStation, remoteStation } from "./policies.ts";
 
-type Records = Pick<PlanContext, "absent" | "attached" | "cluster" | "declared" | "drivers" | "keys" | "state" | "underlay">;
+type Records = Pick<
+  PlanContext,
+  "absent" | "attached" | "cluster" | "declared" | "drivers" | "grandfathering" | "keys" | "state" | "underlay"
+>;
 
 /** One entry for each endpoint. */
 export const placedStations = (context: Records): PlacedStation[] =>

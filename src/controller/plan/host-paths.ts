@@ -4,12 +4,12 @@
 import type { HostPath } from "../../cluster/host-path.ts";
 import type { NodeId, NodeRow } from "../../cluster/rows.ts";
 import type { PeerPath } from "../../keys/key-service.ts";
+import { isEncrypted } from "../../records/encryption.ts";
 import type { Id } from "../../records/records.ts";
 import type { ViewContext } from "../state/context.ts";
 import { keyPartnersOf } from "../state/key-partners.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import { vtepAddress } from "./other-hosts.ts";
-import { isEncrypted } from "./peers.ts";
 
 type PathContext = Pick<ViewContext, "cluster" | "features" | "keys" | "state" | "underlay">;
 
@@ -31,15 +31,11 @@ const named = (path: PeerPath, hosts: ReadonlyMap<string, NodeRow>): HostPath =>
   path.kind === "relayed" ? { ...path, by: hosts.get(path.by)?.name ?? path.by } : path;
 
 /** Returns a function that reports whether a network's traffic can't reach a host, because the host is down or too far away. */
-export function awayOn({
-  cluster,
-  drivers,
-  state,
-}: Pick<PlanContext, "cluster" | "drivers" | "state">): (host: NodeId, network: Id) => boolean {
+export function awayOn({ cluster, state }: Pick<PlanContext, "cluster" | "state">): (host: NodeId, network: Id) => boolean {
   const known = new Map<boolean, ReadonlyMap<NodeId, number>>();
   return (host, id) => {
     const network = state.networks.get(id);
-    const encrypted = network !== undefined && isEncrypted({ drivers }, network);
+    const encrypted = network !== undefined && isEncrypted(network);
     return known.getOrInsertComputed(encrypted, () => cluster?.distances(encrypted) ?? new Map()).get(host) === Number.POSITIVE_INFINITY;
   };
 }

@@ -5,24 +5,31 @@
 //   an encrypted ingress network  hosts that have members of its services, with all hosts, because clients may arrive at any
 //   a relay                       with each host that needs other keys
 import type { NodeId, NodeRow } from "../../cluster/rows.ts";
-import type { ClusterView } from "../../cluster/view.ts";
+import { awaitsUpgrade } from "../../previous-release/hosts.ts";
+import { awaitsEncryption, isEncrypted } from "../../records/encryption.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
-import type { ViewContext } from "../state/context.ts";
-import { becomesEncrypted } from "./own-overlays.ts";
-import { isEncrypted } from "./peers.ts";
+import type { ViewContext, ViewedCluster } from "../state/context.ts";
+import { allHosts } from "./own-overlays.ts";
 import { joinsOtherHosts } from "./ranges.ts";
 
 type PairContext = Pick<ViewContext, "cluster" | "drivers" | "state">;
 
+/** Reports whether the network is still plain on this host, but the cluster has encrypted it, or is about to. */
+export function becomesEncrypted(context: Pick<PairContext, "cluster">, network: NetworkRecord): boolean {
+  if (!awaitsEncryption(network)) return false;
+  return isUpgraded(context) || (context.cluster?.networks() ?? []).some((row) => row.id === network.id && isEncrypted(row));
+}
+
+/** Reports whether no host of the cluster has the previous release. */
+export const isUpgraded = (context: Pick<PairContext, "cluster">): boolean => !allHosts(context).some(awaitsUpgrade);
+
 /** Includes those that are about to be encrypted on this host. */
 export const encryptedNetworks = (context: PairContext): NetworkRecord[] =>
-  [...context.state.networks.values()].filter(
-    (network) => network.cluster && (isEncrypted(context, network) || becomesEncrypted(context, network)),
-  );
+  [...context.state.networks.values()].filter((network) => network.cluster && (isEncrypted(network) || becomesEncrypted(context, network)));
 
 /** The hosts that have something on the network, including this one. */
-function hostsOn(context: PairContext, cluster: ClusterView, network: NetworkRecord): Set<NodeId> {
+function hostsOn(context: PairContext, cluster: ViewedCluster, network: NetworkRecord): Set<NodeId> {
   const { state } = context;
   const self = cluster.self!.id;
   const endpoints = state.endpointsOfNetwork(network.id);
@@ -36,8 +43,7 @@ function hostsOn(context: PairContext, cluster: ClusterView, network: NetworkRec
   return new Set([...cluster.nodesOn([network.id]).map(({ id }) => id), ...(isHere ? [self] : [])]);
 }
 
-export function keyPartners(context: PairContext, cluster: ClusterView): readonly NodeRow[] {
-  const networks = encryptedNetworks(context);
+export function keyPartners(context: PairContext, cluster: ViewedCluster, networks = encryptedNetworks(context)): readonly NodeRow[] {
   const self = cluster.node(cluster.self?.id ?? "");
   if (networks.length === 0) return [];
   const others = cluster.otherNodes();

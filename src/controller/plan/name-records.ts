@@ -6,6 +6,7 @@
 import { type EndpointRow, isOfHost, sandboxOf } from "../../cluster/rows.ts";
 import type { Member, NamedService, NameRecords } from "../../dns/names.ts";
 import { composeNamesIn, replicaNamesOf } from "../../records/compose-references.ts";
+import { isEncrypted } from "../../records/encryption.ts";
 import { ipv6Of } from "../../records/ipv6.ts";
 import { laptopOf } from "../../records/laptops.ts";
 import { composeNamesOf } from "../../records/projects.ts";
@@ -18,7 +19,6 @@ import { routeOrder } from "./interfaces.ts";
 import { leaseForNames } from "./lan-names.ts";
 import { linkedSandboxes, linkNames } from "./links.ts";
 import { hasOlderRules } from "./older-sandboxes.ts";
-import { isEncrypted } from "./peers.ts";
 import { answersHere, isKeptHere } from "./placements.ts";
 import { hasEnded } from "./programs.ts";
 import { siteAddresses } from "./site-callers.ts";
@@ -70,7 +70,7 @@ export function nameRecords(
       const remote = (cluster?.endpointsOf(networkId) ?? []).filter((row) => !isOfHost(row) && answersHere(context, row));
       if (remote.length === 0) return own;
       const network = state.networks.get(networkId);
-      const distances = cluster!.distances(network !== undefined && isEncrypted(context, network));
+      const distances = cluster!.distances(network !== undefined && isEncrypted(network));
       return [...own, ...remote.map((row) => remoteMember(row, distances.get(row.node) ?? Number.MAX_VALUE))];
     },
     services: (networkId) => {

@@ -9,7 +9,7 @@ import { hostPlaces, reachedAt } from "./other-hosts.ts";
 import { admissiblePeers } from "./peers.ts";
 import { joinsOtherHosts } from "./ranges.ts";
 
-type Records = Pick<PlanContext, "cluster" | "drivers" | "keys" | "state" | "underlay">;
+type Records = Pick<PlanContext, "cluster" | "drivers" | "grandfathering" | "keys" | "state" | "underlay">;
 
 export function networkDeclaration(context: Records & Pick<PlanContext, "attached">, network: NetworkRecord): Declaration {
   const driver = context.drivers.get(network.driver);

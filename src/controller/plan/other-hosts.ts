@@ -3,19 +3,19 @@
 import { someOf } from "../../base/text.ts";
 import { asPublished } from "../../cluster/deploy.ts";
 import { isLost, overlayAddress, peerAddress, placeOf } from "../../cluster/node-places.ts";
+import { publicEndBetween } from "../../cluster/public-paths.ts";
 import type { EndpointRow } from "../../cluster/rows.ts";
 import { callAddresses, isSameSite } from "../../cluster/sites.ts";
 import type { Declaration } from "../../datapath/declarations.ts";
 import { command, type Diagnostic, diagnostic, option, remedy } from "../../diagnostics/diagnostic.ts";
 import type { RemoteHost } from "../../drivers/driver.ts";
 import { composeNamesIn, isSameService } from "../../records/compose-references.ts";
+import { isEncrypted, isOwnOverlay, isPlainUnasked } from "../../records/encryption.ts";
 import { type ComposeNames, composeNamesOf } from "../../records/projects.ts";
 import type { Id, NetworkRecord, PeerRecord, SandboxRecord } from "../../records/records.ts";
-import type { ViewContext } from "../state/context.ts";
+import type { ViewContext, ViewedCluster } from "../state/context.ts";
 import type { PlanContext } from "../state/plan-context.ts";
 import type { ReachedHost } from "../state/tracked-rows.ts";
-import { isOwnOverlay } from "./own-overlays.ts";
-import { isEncrypted } from "./peers.ts";
 import { rangesOfHost } from "./ranges.ts";
 
 /** The owner name that declares an endpoint of another host. */
@@ -58,12 +58,11 @@ function isAlone(context: Pick<PlanContext, "cluster">): boolean {
 }
 
 /** Reports whether it is a plain network whose sandboxes talk across hosts. Front doors don't talk to each other. */
-const needsOtherHosts = (context: Pick<PlanContext, "drivers">, network: NetworkRecord): boolean =>
-  network.cluster && !isOwnOverlay(network) && !isEncrypted(context, network);
+const needsOtherHosts = (network: NetworkRecord): boolean => network.cluster && !isOwnOverlay(network) && !isEncrypted(network);
 
 /** Why the network reaches no sandbox on other hosts; null: it does, as far as this host's location is concerned. */
 export function roamingWarning(context: Pick<PlanContext, "cluster" | "drivers">, network: NetworkRecord): Diagnostic | null {
-  if (!needsOtherHosts(context, network) || !isAlone(context)) return null;
+  if (!needsOtherHosts(network) || !isAlone(context)) return null;
   const barrier =
     selfOf(context)!.public !== undefined ? "cross the internet to this host" : "pass the NAT or firewall in front of this host";
   const encryptionNeeded = diagnostic("encryption-needed", network.name);
@@ -85,7 +84,7 @@ export function unreachedHosts(context: UnderlayContext): string[] {
  * problem.
  */
 export function missingHosts(context: UnderlayContext & Pick<PlanContext, "drivers">, network: NetworkRecord): Diagnostic | null {
-  if (!needsOtherHosts(context, network) || isAlone(context)) return null;
+  if (!needsOtherHosts(network) || isAlone(context)) return null;
   const names = someOf(unreachedHosts(context));
   if (names === "") return null;
   const encryptionNeeded = diagnostic("encryption-needed", network.name);
@@ -108,19 +107,17 @@ export function clusterPeers(context: Pick<ViewContext, "cluster" | "drivers" | 
   const ids = new Set((cluster?.endpointsOf(network.id) ?? []).map(({ node }) => node));
   return [...ids].flatMap((id) => {
     const node = cluster!.node(id);
-    const address = node === undefined ? null : vtepAddress(context, node, isEncrypted(context, network));
+    const address = node === undefined ? null : vtepAddress(context, node, isEncrypted(network));
     return node === undefined || address === null
       ? []
       : [{ address, port: node.vxlanPort, networkId: network.id, createdAt: node.joinedAt }];
   });
 }
 
-type Cluster = NonNullable<ViewContext["cluster"]>;
-
 /** Other hosts' running endpoints, by network and name. Computed once for each state of the rows. */
-const namesByRows = new WeakMap<Cluster, { readonly generation: number; readonly names: Map<Id, Map<string, EndpointRow[]>> }>();
+const namesByRows = new WeakMap<ViewedCluster, { readonly generation: number; readonly names: Map<Id, Map<string, EndpointRow[]>> }>();
 
-function rowsWithName(cluster: Cluster, networkId: Id, name: string): readonly EndpointRow[] {
+function rowsWithName(cluster: ViewedCluster, networkId: Id, name: string): readonly EndpointRow[] {
   let known = namesByRows.get(cluster);
   if (known?.generation !== cluster.generation) {
     known = { generation: cluster.generation, names: new Map() };
@@ -158,7 +155,7 @@ export function sharedNames({ cluster, state }: Pick<ViewContext, "cluster" | "s
   });
 }
 
-export type RemoteContext = Pick<PlanContext, "cluster" | "drivers" | "keys" | "state" | "underlay">;
+export type RemoteContext = Pick<PlanContext, "cluster" | "drivers" | "grandfathering" | "keys" | "state" | "underlay">;
 
 /** Null: this host doesn't have the network, or can't reach the other host's part of it. */
 export function remoteDeclaration(context: RemoteContext, row: EndpointRow): Declaration | null {
@@ -173,13 +170,27 @@ export function remoteDeclaration(context: RemoteContext, row: EndpointRow): Dec
   return context.drivers.get(network.driver).declareRemote?.(network, { mac, ipv4, ipv6, linkLocal, vtep }) ?? null;
 }
 
-type PlaceContext = Pick<PlanContext, "cluster" | "drivers" | "keys" | "underlay">;
+type PlaceContext = Pick<PlanContext, "cluster" | "drivers" | "grandfathering" | "keys" | "underlay">;
+
+/**
+ * Reports whether the network sends nothing to the host, because nobody has asked for plain traffic over a public address. A host can get
+ * such an address after the checks of its join. Pairs from before these checks keep their traffic.
+ */
+export function withholdsPlain(
+  context: Pick<PlaceContext, "cluster" | "grandfathering">,
+  network: NetworkRecord,
+  node: ReachedHost,
+): boolean {
+  const self = isPlainUnasked(network) ? selfOf(context) : undefined;
+  if (self === undefined || publicEndBetween(self, node) === undefined) return false;
+  return ![network.createdAt, self.joinedAt, node.joinedAt].every((time) => context.grandfathering.predates("0.8.0", time));
+}
 
 /** The address of the host's VTEP. Null: this host doesn't reach it on the network. */
 export function reachedAt(context: PlaceContext, network: NetworkRecord, node: ReachedHost): string | null {
   // A clone may have its original's address, where other hosts send their packets.
-  if (context.cluster?.self?.isClone) return null;
-  const encrypted = isEncrypted(context, network);
+  if (context.cluster?.self?.isClone || withholdsPlain(context, network, node)) return null;
+  const encrypted = isEncrypted(network);
   const address = vtepAddress(context, node, encrypted);
   return address === null || (encrypted && !context.keys?.hasPeer(address)) ? null : address;
 }

@@ -1,31 +1,26 @@
-// The overlays that Weft creates for a cluster by itself: `ingress`, and the network of the front doors. Users have chosen nothing about
-// them, so Weft encrypts them whenever that is needed, also after it has created them. They never become plain again.
+// The overlays that Weft creates for a cluster by itself: `ingress`, and the network of the front doors. Earlier releases created plain
+// ones. These are encrypted in place like all others, but at once if a host or a service needs that.
 import type { NodeRow } from "../../cluster/rows.ts";
 import { isSameSite } from "../../cluster/sites.ts";
 import { isGlobalAddress } from "../../net/address.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { hasDomains } from "../../records/domains.ts";
-import { DOOR_NETWORK, isDoor } from "../../records/doors.ts";
+import { isEncrypted, isOwnOverlay } from "../../records/encryption.ts";
 import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
-import { isEncrypted } from "./peers.ts";
 
 export const INGRESS_NETWORK = "ingress";
 
-type Records = Pick<ViewContext, "cluster" | "drivers" | "state">;
+type Records = Pick<ViewContext, "cluster" | "state">;
 
-/** Reports whether Weft has created the network. */
-export const isOwnOverlay = (network: NetworkRecord): boolean =>
-  isMesh(network) ? network.isAutomatic === true : network.cluster && network.name === DOOR_NETWORK && isDoor(network);
-
-function allHosts({ cluster }: Pick<Records, "cluster">): readonly NodeRow[] {
+export function allHosts({ cluster }: Pick<Records, "cluster">): readonly NodeRow[] {
   const self = cluster?.node(cluster.self?.id ?? "");
   return self === undefined ? [] : [self, ...cluster!.otherNodes()];
 }
 
 /** Reports whether plain traffic wouldn't reach all hosts, or might cross the internet. */
-export function areHostsFar(context: Pick<Records, "cluster">): boolean {
+function areHostsFar(context: Pick<Records, "cluster">): boolean {
   const hosts = allHosts(context);
   if (hosts.some(({ addresses }) => addresses.some(isGlobalAddress))) return true;
   // Only encrypted traffic is relayed between a host without IPv4 and one without IPv6.
@@ -34,10 +29,10 @@ export function areHostsFar(context: Pick<Records, "cluster">): boolean {
 }
 
 /** Reports whether one of the service's own networks is encrypted. */
-export const isOnEncrypted = (context: Pick<Records, "drivers" | "state">, { id }: ServiceRecord): boolean =>
+export const isOnEncrypted = (context: Pick<Records, "state">, { id }: ServiceRecord): boolean =>
   context.state.endpointsOfService(id).some(({ networkId, service }) => {
     const network = context.state.networks.get(networkId);
-    return !service?.entrance && network !== undefined && isEncrypted(context, network);
+    return !service?.entrance && network !== undefined && isEncrypted(network);
   });
 
 /** Reports whether clients of a service on an encrypted network come through `ingress`. */
@@ -46,12 +41,6 @@ const leadsToEncrypted = (context: Records): boolean =>
     (one) => one.cluster && (one.ports.length > 0 || hasDomains(one)) && isOnEncrypted(context, one),
   );
 
-/** Reports whether the network is one of Weft's own, and is plain although it shouldn't be. */
+/** Reports whether the network is one of Weft's own, and can't wait until all hosts are ready for its encryption. */
 export const lacksEncryption = (context: Records, network: NetworkRecord): boolean =>
-  isOwnOverlay(network) && !isEncrypted(context, network) && (areHostsFar(context) || (isMesh(network) && leadsToEncrypted(context)));
-
-/** Reports whether the cluster has encrypted the network, and this host has yet to follow. */
-export const becomesEncrypted = (context: Pick<Records, "cluster" | "drivers">, network: NetworkRecord): boolean =>
-  isOwnOverlay(network) &&
-  !isEncrypted(context, network) &&
-  (context.cluster?.networks() ?? []).some((row) => row.id === network.id && isEncrypted(context, row));
+  isOwnOverlay(network) && !isEncrypted(network) && (areHostsFar(context) || (isMesh(network) && leadsToEncrypted(context)));

@@ -6,9 +6,10 @@
 
 import { alreadyExists, forbidden, unavailable } from "../../base/errors.ts";
 import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import type { Driver } from "../../drivers/driver.ts";
 import type { PeerSecret } from "../../keys/key-service.ts";
+import { isEncrypted, isOwnOverlay } from "../../records/encryption.ts";
 import type { NetworkRecord, PeerRecord } from "../../records/records.ts";
+import { isMesh } from "../../records/roles.ts";
 import type { ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import type { PlanContext } from "../state/plan-context.ts";
@@ -16,31 +17,35 @@ import type { PeerView } from "../types.ts";
 
 type KeyContext = Pick<PlanContext, "drivers" | "keys" | "state">;
 
-export function isEncrypted({ drivers }: Pick<PlanContext, "drivers">, network: NetworkRecord): boolean {
-  const driver: Driver = drivers.get(network.driver);
-  return driver.encrypts?.(network) ?? false;
-}
-
 const keysMissing = diagnostic("keys-missing");
 
-const hasKeys = ({ keys }: KeyContext, { address }: PeerRecord): boolean => keys?.hasPeer(address) ?? false;
+export const hasKeys = ({ keys }: Pick<KeyContext, "keys">, { address }: Pick<PeerRecord, "address">): boolean =>
+  keys?.hasPeer(address) ?? false;
+
+/** Reports whether users share the network with static peers. Weft's own overlays only connect the cluster's hosts. */
+export const takesPeers = ({ drivers }: Pick<KeyContext, "drivers">, network: NetworkRecord): boolean =>
+  drivers.get(network.driver).hasPeers && !isMesh(network) && !isOwnOverlay(network);
+
+/** The network's own peers, and those of all networks. */
+export const peersOn = ({ state }: Pick<KeyContext, "state">, { id }: Pick<NetworkRecord, "id">): PeerRecord[] =>
+  [...state.peers.values()].filter(({ networkId }) => networkId === null || networkId === id);
 
 /** The peers that can be in this network, from which its driver chooses. */
 export function admissiblePeers(context: KeyContext, network: NetworkRecord): PeerRecord[] {
   const peers = [...context.state.peers.values()];
-  return isEncrypted(context, network) ? peers.filter((peer) => hasKeys(context, peer)) : peers;
+  return isEncrypted(network) ? peers.filter((peer) => hasKeys(context, peer)) : peers;
 }
 
 /** Warns of the peers that are left out of this network because they have no keys. */
 export function leftOutWarnings(context: KeyContext, network: NetworkRecord): Diagnostic[] {
-  if (!isEncrypted(context, network)) return [];
-  const peers = [...context.state.peers.values()].filter(({ networkId }) => networkId === null || networkId === network.id);
+  if (!isEncrypted(network) || !takesPeers(context, network)) return [];
+  const peers = peersOn(context, network);
   const addresses = new Set(peers.filter((peer) => !hasKeys(context, peer)).map(({ address }) => address));
   return [...addresses]
     .sort()
     .map(
       (address) =>
-        keysMissing`network ${network.name} is encrypted, but peer ${address} has no keys, so it gets no traffic: ${remedy`remove it and add it again with --key-file or --sa-file`}`,
+        keysMissing`network ${network.name} is encrypted, but peer ${address} has no keys, so it gets no traffic: ${remedy`remove it and add it again with --key-file or --sa-file, or only to plain networks with --network`}`,
     );
 }
 
@@ -50,7 +55,7 @@ export function keyWarnings(context: KeyContext & Pick<ViewContext, "host">): Di
   const noCipher = ({ name }: NetworkRecord): Diagnostic =>
     keysMissing`network ${name} is encrypted and can't reach other hosts, because this host has no cipher (${reason}): ${remedy`change datapath.crypto`}`;
   return [...context.state.networks.values()]
-    .filter((network) => isEncrypted(context, network))
+    .filter((network) => isEncrypted(network))
     .sort(byName)
     .flatMap((network) => [...(by === "none" ? [noCipher(network)] : []), ...leftOutWarnings(context, network)]);
 }
@@ -59,7 +64,7 @@ export function keyWarnings(context: KeyContext & Pick<ViewContext, "host">): Di
 export function leftOutOf(context: KeyContext, peer: PeerRecord): string[] {
   if (hasKeys(context, peer)) return [];
   return [...context.state.networks.values()]
-    .filter((network) => (peer.networkId === null || peer.networkId === network.id) && isEncrypted(context, network))
+    .filter((network) => (peer.networkId ?? network.id) === network.id && isEncrypted(network) && takesPeers(context, network))
     .map(({ name }) => name)
     .sort();
 }
@@ -80,9 +85,9 @@ export function checkPeerKeys(
         `peer ${address} has keys, so all its networks use the same port, which is ${keyed.vxlanPort}: use --port ${keyed.vxlanPort}, not ${port}`,
       );
     }
-    if (keyed !== undefined || network === null || !isEncrypted(context, network)) return;
+    if (keyed !== undefined || network === null || !isEncrypted(network)) return;
     throw forbidden(
-      `network ${network.name} is encrypted, but peer ${address} has no keys: use --key-file FILE (created with \`weft cluster keys new\`, the same on both hosts), or --sa-file FILE for a peer without Weft`,
+      `network ${network.name} is encrypted, but peer ${address} has no keys: use --key-file FILE (created with \`weft cluster keys new\`, the same on both hosts), or --sa-file FILE for a peer without Weft. For plain VXLAN, create the network with --opt encrypted=false`,
     );
   }
   if (keyed !== undefined)

@@ -13,7 +13,7 @@ import type { DhcpClient } from "../../dhcp/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostic.ts";
 import { HeldWarnings } from "../../diagnostics/monitor.ts";
 import type { NameService } from "../../dns/names.ts";
-import type { DriverHost, Drivers, Underlay } from "../../drivers/driver.ts";
+import type { DriverHost, Drivers, TunnelHost, Underlay } from "../../drivers/driver.ts";
 import type { Ipam } from "../../ipam/ipam.ts";
 import type { KeyService } from "../../keys/key-service.ts";
 import type { MachineHost } from "../../machines/served.ts";
@@ -175,16 +175,18 @@ class RunningPrograms extends DerivedMap<Id, ProgramRecord> {
   }
 }
 
+export type ViewedCluster = Omit<
+  ClusterView,
+  "createNetwork" | "removeNetwork" | "changeService" | "reportDrain" | "membersChanged" | "hostChanged" | "pools"
+>;
+
 /** What views can use: it answers, and changes nothing. */
 export interface ViewContext extends PlanContext, HasFeatures {
   readonly state: StoredRecords;
   /** Ids of objects that are stored but not applied yet. Their names and addresses are in use, but calls don't show them. */
   readonly pending: ReadonlySet<Id> & { readonly generation: number };
-  readonly cluster?: Omit<
-    ClusterView,
-    "createNetwork" | "removeNetwork" | "changeService" | "reportDrain" | "membersChanged" | "hostChanged" | "pools"
-  >;
-  readonly host: Pick<DriverHost, "cipher">;
+  readonly cluster?: ViewedCluster;
+  readonly host: Pick<DriverHost, "cipher"> & TunnelHost;
   readonly clock: Pick<Clock, "nowIso">;
   readonly namespaces: Pick<NetworkNamespaces, "inode" | "addresses" | "hostLinks" | "hostRouting" | "tcpConnections">;
   readonly programs?: Pick<ProgramHost, "alive" | "exit" | "find" | "inUse">;

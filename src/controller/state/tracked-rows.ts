@@ -17,7 +17,7 @@ const REACH = [...LOCATION, "name", "clusterPort", "relays", "mtuBytes", "isShor
 const DUTIES = ["availability", "role", "labels"] as const;
 
 /** The plan can only read fields whose changes are announced. Others, such as the progress of a drain, change too often. */
-export type ReachedHost = Pick<NodeRow, "id" | (typeof REACH)[number]>;
+export type ReachedHost = Pick<NodeRow, "id" | "joinedAt" | (typeof REACH)[number]>;
 export type PlanHost = ReachedHost & Pick<NodeRow, (typeof DUTIES)[number]>;
 
 const differIn =

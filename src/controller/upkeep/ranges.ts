@@ -37,7 +37,7 @@ export interface Ranges {
   readonly narrow?: ReadonlySet<string>;
 }
 
-type RangeContext = Pick<ViewContext, "cluster" | "drivers" | "keys" | "namespaces" | "state" | "underlay">;
+type RangeContext = Pick<ViewContext, "cluster" | "drivers" | "grandfathering" | "keys" | "namespaces" | "state" | "underlay">;
 
 /** An unchanged row returns the same object, whose addresses are cached (routes/range-routes.ts). */
 const rangesByRow = new WeakMap<RangeRow, Range>();

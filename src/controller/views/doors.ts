@@ -12,10 +12,10 @@ import { isSameService, leftRestricted, referenceOf } from "../../projects/holds
 import { labelledDomains } from "../../projects/labels.ts";
 import { domainPorts, hasDomains, portOf, reachedAmong, restrictionsOf } from "../../records/domains.ts";
 import { DOOR, DOOR_LABEL, DOOR_LABELS, DOOR_NETWORK, HOST_DOOR_NETWORK, isDoor } from "../../records/doors.ts";
+import { isEncrypted } from "../../records/encryption.ts";
 import { ASLEEP_PORTS_MAX, type Id, type NetworkRecord, type SandboxRecord, type ServiceRecord } from "../../records/records.ts";
 import { doorServices } from "../plan/door-ports.ts";
 import { membersElsewhere, statusHere } from "../plan/member-states.ts";
-import { isEncrypted } from "../plan/peers.ts";
 import type { Context, ViewContext } from "../state/context.ts";
 import { byName } from "../state/names.ts";
 import { awaitedHere, keptServices, otherClaims, projectsOf, type RefusedDomain } from "../state/projects.ts";
@@ -195,7 +195,7 @@ export function domainWarnings(context: WithDoor, service: ServiceRecord, member
 }
 
 function plainNetwork(context: ViewContext, { name }: ServiceRecord, network: NetworkRecord): Diagnostic | null {
-  if (!network.cluster || isEncrypted(context, network) || !context.cluster?.otherNodes().length) return null;
+  if (!network.cluster || isEncrypted(network) || !context.cluster?.otherNodes().length) return null;
   const warn = diagnostic("domain-unencrypted", network.name);
   return warn`TLS terminates at the front door, so requests to service ${name} cross network ${network.name} between hosts unencrypted: ${remedy`use a network with ${option("encrypted", "")}`}`;
 }

@@ -6,13 +6,14 @@ import { someOf } from "../../base/text.ts";
 import type { NodeRow } from "../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import type { AddressSpace } from "../../ipam/default-pools.ts";
+import { isEncrypted } from "../../records/encryption.ts";
 import { shownNetworkName } from "../../records/projects.ts";
 import type { Id, NetworkRecord } from "../../records/records.ts";
 import { DEFAULT_BRIDGE, DEFAULT_NETWORK } from "../../records/roles.ts";
 import { overlapWarning } from "../plan/host-conflicts.ts";
 import { lanWarnings } from "../plan/lan.ts";
 import { clusterPeers } from "../plan/other-hosts.ts";
-import { admissiblePeers, isEncrypted, leftOutWarnings } from "../plan/peers.ts";
+import { admissiblePeers, leftOutWarnings } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
 import { enginesOf } from "../state/engines.ts";
 import { byName, resolve } from "../state/names.ts";
@@ -138,7 +139,7 @@ export function inspectNetwork(context: ViewContext, reference: string): Network
     ...firewallWarnings(context, [network]),
     ...leftOutWarnings(context, network),
   ];
-  return { network, endpoints, peers, domains, subnets, encrypted: isEncrypted(context, network), chosenOptions, warnings };
+  return { network, endpoints, peers, domains, subnets, encrypted: isEncrypted(network), chosenOptions, warnings };
 }
 
 /** Null: the network has no address pools. */

@@ -1,51 +1,72 @@
-// Warns of networks between hosts that aren't encrypted: of the hosts that they don't reach, and of traffic that may cross the internet.
+// Warns of networks between hosts that aren't encrypted: of the hosts that they don't reach, of traffic that may cross the internet, and of
+// static peers' keys that they don't use.
 import { someOf } from "../../base/text.ts";
+import { publicEnd, publicEndBetween } from "../../cluster/public-paths.ts";
+import type { NodeRow } from "../../cluster/rows.ts";
 import { command, type Diagnostic, diagnostic, option, type Phrase, remedy, say } from "../../diagnostics/diagnostic.ts";
-import { isGlobalAddress } from "../../net/address.ts";
-import { isIpv6 } from "../../net/text.ts";
+import { isEncrypted, isOwnOverlay, isPlainUnasked, isUndecided } from "../../records/encryption.ts";
 import type { NetworkRecord, ServiceRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
-import { missingHosts, roamingWarning, unreachedHosts, vtepAddress } from "../plan/other-hosts.ts";
-import { isOnEncrypted, isOwnOverlay, lacksEncryption } from "../plan/own-overlays.ts";
-import { isEncrypted } from "../plan/peers.ts";
+import { missingHosts, roamingWarning, unreachedHosts, withholdsPlain } from "../plan/other-hosts.ts";
+import { allHosts, isOnEncrypted, lacksEncryption } from "../plan/own-overlays.ts";
+import { hasKeys, peersOn, takesPeers } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
+import { pendingEncryption } from "./pending-encryption.ts";
 
-type Records = Pick<ViewContext, "cluster" | "drivers" | "state" | "underlay">;
+/** The hosts with which the network's packets would have a globally routable source or destination. */
+function publicHosts(context: ViewContext, network: NetworkRecord): NodeRow[] {
+  const [self, ...others] = network.cluster ? allHosts(context) : [];
+  return others.filter((node) => publicEndBetween(self!, node) !== undefined);
+}
 
-/** The hosts and static peers with which the network's packets have a globally routable source or destination. */
-function acrossInternet(context: Records, network: NetworkRecord): string[] {
-  const { cluster, drivers, state, underlay } = context;
-  const isExposed = (address: string | null): boolean =>
-    address !== null && [address, ...underlay.addresses.filter((own) => isIpv6(own) === isIpv6(address))].some(isGlobalAddress);
-  // Nodes of Kubernetes, which have no port for calls, can't encrypt.
-  const hosts = (network.cluster ? (cluster?.otherNodes() ?? []) : []).filter(({ clusterPort }) => clusterPort !== 0);
-  const peers = drivers.get(network.driver).hasPeers && !isMesh(network) && !isOwnOverlay(network) ? [...state.peers.values()] : [];
-  const exposed = new Set([
-    ...hosts.flatMap((node) => (isExposed(vtepAddress(context, node, false)) ? node.name : [])),
-    ...peers.flatMap(({ networkId, address }) => ((networkId ?? network.id) === network.id && isExposed(address) ? address : [])),
-  ]);
-  return [...exposed].sort();
+/** The hosts and static peers to which it sends such packets. */
+function acrossInternet(context: ViewContext, network: NetworkRecord): string[] {
+  const hosts = publicHosts(context, network).filter((node) => !withholdsPlain(context, network, node));
+  const peers = takesPeers(context, network) ? peersOn(context, network) : [];
+  const exposed = peers.filter(({ address }) => publicEnd(context.underlay.addresses, address) !== undefined);
+  return [...new Set([...hosts.map(({ name }) => name), ...exposed.map(({ address }) => address)])].sort();
 }
 
 /** How a plain ingress network, or one of Weft's own, becomes encrypted. */
-function howToEncrypt(context: Records, network: NetworkRecord): Phrase {
+function howToEncrypt(context: ViewContext, network: NetworkRecord): Phrase {
   if (!lacksEncryption(context, network))
     return remedy`To encrypt it, withdraw the published ports, and create it again with ${command(`weft network create -d overlay --ingress --opt encrypted ${network.name}`)}`;
   return remedy`A manager encrypts it automatically: if this warning persists, check that a manager is reachable, and read its log`;
 }
 
-function internetWarning(context: Records, network: NetworkRecord): Diagnostic | null {
-  // The network is plain, so the option can only be false.
-  const exposed = "encrypted" in network.options ? [] : acrossInternet(context, network);
-  if (exposed.length === 0) return null;
-  const advice =
-    isMesh(network) || isOwnOverlay(network) ? howToEncrypt(context, network) : remedy`Create it again with ${option("encrypted", "")}`;
-  const choice = isOwnOverlay(network) ? "" : say`, or with ${option("encrypted", "false")} if you trust the path`;
-  const networkUnencrypted = diagnostic("network-unencrypted", network.name);
-  return networkUnencrypted`network ${network.name} isn't encrypted, and reaches ${someOf(exposed)} over public addresses, so others on the path can read and forge its traffic. ${advice}${choice}`;
+function howToChoose(context: ViewContext, network: NetworkRecord): Phrase {
+  if (isOwnOverlay(network)) return howToEncrypt(context, network);
+  const advice = isMesh(network) ? howToEncrypt(context, network) : remedy`Create it again with ${option("encrypted", "")}`;
+  return say`${advice}, or with ${option("encrypted", "false")} if you trust the path`;
 }
 
-function unreachedWarning(context: Records, ingress: NetworkRecord): Diagnostic | null {
+function internetWarning(context: ViewContext, network: NetworkRecord): Diagnostic | null {
+  const exposed = acrossInternet(context, network);
+  if (exposed.length === 0) return null;
+  const networkUnencrypted = diagnostic("network-unencrypted", network.name);
+  return networkUnencrypted`network ${network.name} isn't encrypted, and reaches ${someOf(exposed)} over public addresses, so others on the path can read and forge its traffic. ${howToChoose(context, network)}`;
+}
+
+function withheldWarning(context: ViewContext, network: NetworkRecord): Diagnostic | null {
+  const hosts = publicHosts(context, network).filter((node) => withholdsPlain(context, network, node));
+  if (hosts.length === 0) return null;
+  const encryptionNeeded = diagnostic("encryption-needed", network.name);
+  return encryptionNeeded`network ${network.name} sends nothing to ${someOf(hosts.map(({ name }) => name).sort())}: it isn't encrypted, and its traffic would cross public addresses. ${howToChoose(context, network)}`;
+}
+
+function unusedKeysWarning(context: ViewContext, network: NetworkRecord): Diagnostic | null {
+  const peers = takesPeers(context, network) ? peersOn(context, network) : [];
+  const keyed = peers.filter((peer) => hasKeys(context, peer));
+  if (keyed.length === 0) return null;
+  const advice =
+    isUndecided(network) && keyed.length === peers.length
+      ? remedy`Once both ends are upgraded, remove its peers on both, and add them again with their keys. That encrypts it in place`
+      : remedy`Create it again with ${option("encrypted", "")}, or with ${option("encrypted", "false")} if it is meant to be plain`;
+  const networkUnencrypted = diagnostic("network-unencrypted", network.name);
+  return networkUnencrypted`network ${network.name} isn't encrypted, so it doesn't use the keys of peer ${someOf(keyed.map(({ address }) => address).sort())}. ${advice}`;
+}
+
+function unreachedWarning(context: ViewContext, ingress: NetworkRecord): Diagnostic | null {
   const unreached = unreachedHosts(context);
   if (unreached.length === 0) return null;
   const encryptionNeeded = diagnostic("encryption-needed", ingress.name);
@@ -53,17 +74,20 @@ function unreachedWarning(context: Records, ingress: NetworkRecord): Diagnostic 
 }
 
 /** For `network inspect`. */
-export function plainWarnings(context: Records, network: NetworkRecord): Diagnostic[] {
-  if (network.scope !== "global" || isEncrypted(context, network)) return [];
+export function plainWarnings(context: ViewContext, network: NetworkRecord): Diagnostic[] {
+  if (network.scope !== "global" || isEncrypted(network)) return [];
   const reach = isMesh(network) ? [unreachedWarning(context, network)] : [roamingWarning(context, network), missingHosts(context, network)];
-  return [...reach, internetWarning(context, network)].filter((one) => one !== null);
+  const unasked = isPlainUnasked(network)
+    ? [withheldWarning(context, network), internetWarning(context, network), unusedKeysWarning(context, network)]
+    : [];
+  return [...reach, ...unasked, pendingEncryption(context, network)].filter((one) => one !== null);
 }
 
 /** For a service whose published ports use a plain ingress network. */
-export function ingressWarnings(context: Records, service: ServiceRecord): Diagnostic[] {
+export function ingressWarnings(context: ViewContext, service: ServiceRecord): Diagnostic[] {
   const networks = context.state.endpointsOfService(service.id).flatMap(({ networkId }) => context.state.networks.get(networkId) ?? []);
   const ingress = networks.find(isMesh);
-  if (ingress === undefined || isEncrypted(context, ingress)) return [];
+  if (ingress === undefined || isEncrypted(ingress)) return [];
   const networkUnencrypted = diagnostic("network-unencrypted", ingress.name);
   const unprotected = networkUnencrypted`connections to the published ports of service ${service.name} cross network ${ingress.name} between hosts unencrypted. ${howToEncrypt(context, ingress)}`;
   return [...plainWarnings(context, ingress), ...(isOnEncrypted(context, service) ? [unprotected] : [])];

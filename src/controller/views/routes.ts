@@ -2,7 +2,7 @@
 // networks.
 import { comparePrefixes, formatPrefix, parsePrefix } from "../../net/prefix.ts";
 import { isIpv6 } from "../../net/text.ts";
-import { hostPlaces } from "../plan/other-hosts.ts";
+import { hostPlaces, withholdsPlain } from "../plan/other-hosts.ts";
 import { translationOf } from "../plan/publications.ts";
 import type { ViewContext } from "../state/context.ts";
 import type { RangeView, RouteView } from "../types.ts";
@@ -24,7 +24,7 @@ export function listRoutes(context: Pick<ViewContext, "state" | "pending" | "dri
   });
 }
 
-type RangeContext = Pick<ViewContext, "cluster" | "drivers" | "keys" | "pending" | "ranges" | "state" | "underlay">;
+type RangeContext = Pick<ViewContext, "cluster" | "drivers" | "grandfathering" | "keys" | "pending" | "ranges" | "state" | "underlay">;
 
 /** The ranges that the cluster's hosts have, by network and address. */
 export function listRanges(context: RangeContext): RangeView[] {
@@ -41,6 +41,9 @@ export function listRanges(context: RangeContext): RangeView[] {
         const host = cluster?.node(node)?.name ?? node;
         if (node === cluster?.self?.id) return { subnet, network, host, way: "here", detail: "" };
         if (reached.has(subnet)) return { subnet, network, host, ...describeRoute(context, network, subnet, host) };
+        const row = cluster?.node(node);
+        if (row !== undefined && withholdsPlain(context, network, row))
+          return { subnet, network, host, way: "none", detail: "it would cross a public address unencrypted, see `weft status`" };
         return { subnet, network, host, way: "none", detail: `VXLAN doesn't get through to ${host}, see \`weft node ls\`` };
       });
   });

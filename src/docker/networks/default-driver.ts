@@ -9,7 +9,7 @@
 
 import { orNull } from "../../base/errors.ts";
 import { limitIn } from "../../controller/views/engine-options.ts";
-import { ENCRYPTED_OPTION } from "../../records/roles.ts";
+import { ENCRYPTED_OPTION } from "../../records/encryption.ts";
 import type { DockerHost } from "../host.ts";
 
 type Options = Readonly<Record<string, string>>;

@@ -9,6 +9,7 @@ import { MTU_MIN_IPV6 } from "../../../wasm/shared/limits.ts";
 import { VNI_MAX } from "../../../wasm/shared/protocol.ts";
 import { memo } from "../../base/memo.ts";
 import type { Declaration, VtepDeclaration } from "../../datapath/declarations.ts";
+import { isEncrypted, PLAIN_REASONS } from "../../records/encryption.ts";
 import type { EndpointRecord, NetworkRecord, PeerRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
 import { mtuBytes, neighbors, pairIndex, tapEndpoint } from "../declarations.ts";
@@ -21,13 +22,13 @@ export const overlaySchema = z.object({
   mtuBytes,
   /** Absent: not encrypted. */
   encrypted: z.boolean().optional(),
+  /** Why Weft, and not a user, has given it the option encrypted=false. */
+  keptPlain: z.enum(PLAIN_REASONS).optional(),
 });
 export type OverlayState = Readonly<z.infer<typeof overlaySchema>>;
 
 /** The cast is safe: the store validates states against the schema when it reads them. */
 export const overlayState = (network: NetworkRecord): OverlayState => network.driverState as unknown as OverlayState;
-
-export const isEncryptedOverlay = (network: NetworkRecord): boolean => overlayState(network).encrypted === true;
 
 /** Returns the network's id, followed by `/<n>` if it has several domains. */
 export function overlayDomain(network: NetworkRecord, index: number): string {
@@ -75,7 +76,7 @@ export function overlayNetwork(network: NetworkRecord, peers: readonly PeerRecor
       fdbLimit,
       fdbAgeS,
       ...(snooping ? {} : { floodGroups: true }),
-      ...(isEncryptedOverlay(network) ? { encrypted: true } : {}),
+      ...(isEncrypted(network) ? { encrypted: true } : {}),
     })),
     vteps: vnis.flatMap((_, index) => vteps.map((domains) => domains[index]!)),
   };

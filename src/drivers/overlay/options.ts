@@ -1,7 +1,7 @@
 // The options of overlay networks.
 import { VNI_MAX } from "../../../wasm/shared/protocol.ts";
 import { invalidArgument } from "../../base/errors.ts";
-import { ENCRYPTED_OPTION } from "../../records/roles.ts";
+import { ENCRYPTED_OPTION } from "../../records/encryption.ts";
 import { boolean, COMMON_OPTIONS, type OptionValues, optionOf, PORTS_MASQUERADE, readOptions } from "../options.ts";
 
 export const VNI_KEY = "com.docker.network.driver.overlay.vxlanid_list";

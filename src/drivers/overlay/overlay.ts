@@ -16,6 +16,7 @@ import { parseAddress } from "../../net/address.ts";
 import { macFromAddress } from "../../net/mac.ts";
 import { parseInterfaceAddress } from "../../net/prefix.ts";
 import { innerLength } from "../../net/tunnel-length.ts";
+import { ENCRYPTED_OPTION, isEncrypted } from "../../records/encryption.ts";
 import { isProjectNetwork } from "../../records/network-claims.ts";
 import type { EndpointRecord, NetworkRecord, PeerRecord } from "../../records/records.ts";
 import { isMesh } from "../../records/roles.ts";
@@ -29,12 +30,12 @@ import type {
   Join,
   NetworkDraft,
   Translation,
+  TunnelHost,
   Underlay,
 } from "../driver.ts";
 import { checkMtu, joinOptions, MTU_KEY } from "../options.ts";
 import {
   interfaceMtu,
-  isEncryptedOverlay,
   type OverlayState,
   overlayDomain,
   overlayEndpoint,
@@ -63,8 +64,11 @@ const hasIpv6 = ({ addresses }: Underlay): boolean => addresses.some((address) =
  */
 function commonMtu(host: DriverHost, encrypted: boolean, enableIpv6: boolean): number {
   const { underlay, mtuElsewhere = Number.POSITIVE_INFINITY } = host;
-  const ipv6 = hasIpv6(underlay) || (encrypted && host.hasIpv6Alone === true);
-  return Math.max(innerLength(Math.min(underlay.mtuBytes, mtuElsewhere), { ipv6, encrypted }), enableIpv6 ? MTU_MIN_IPV6 : MTU_MIN);
+  return Math.max(roomOn(host, Math.min(underlay.mtuBytes, mtuElsewhere), encrypted), enableIpv6 ? MTU_MIN_IPV6 : MTU_MIN);
+}
+
+function roomOn({ underlay, hasIpv6Alone = false }: TunnelHost, linkMtuBytes: number, encrypted: boolean): number {
+  return innerLength(linkMtuBytes, { ipv6: hasIpv6(underlay) || (encrypted && hasIpv6Alone), encrypted });
 }
 
 export class OverlayDriver implements Driver {
@@ -79,7 +83,6 @@ export class OverlayDriver implements Driver {
   readonly needsEgress = true;
   readonly readOptions = readOverlayOptions;
   readonly admitsHosts = admitsHosts;
-  readonly encrypts = isEncryptedOverlay;
   readonly declareOtherHost = remoteGateway;
   readonly declareRemote = overlayRemote;
   readonly #underlay: Underlay | null;
@@ -119,8 +122,9 @@ export class OverlayDriver implements Driver {
     const fitting = overlayMtu(host.underlay, options.encrypted);
     const mtuBytes = options.mtuBytes ?? Math.min(fitting, commonMtu(host, options.encrypted, draft.enableIpv6));
     if (mtuBytes > fitting) {
+      const orPlain = mtuBytes <= overlayMtu(host.underlay) ? ". A network with encrypted=false has room for it" : "";
       throw invalidArgument(
-        `MTU ${mtuBytes} is too large: the underlay's is ${host.underlay.mtuBytes}, which leaves ${fitting} inside ${options.encrypted ? "VXLAN in ESP" : "VXLAN"}; lower ${MTU_KEY} or raise the MTU of the underlay`,
+        `MTU ${mtuBytes} is too large: the underlay's is ${host.underlay.mtuBytes}, which leaves ${fitting} inside ${options.encrypted ? "VXLAN in ESP" : "VXLAN"}; lower ${MTU_KEY} or raise the MTU of the underlay${orPlain}`,
       );
     }
     checkMtu(mtuBytes, draft.enableIpv6);
@@ -140,8 +144,14 @@ export class OverlayDriver implements Driver {
   encrypted(network: NetworkRecord, host: DriverHost): NetworkRecord {
     requireCipher(network.name, host);
     const state = overlayState(network);
-    const mtuBytes = Math.min(state.mtuBytes, commonMtu(host, true, network.enableIpv6));
-    return { ...network, options: { ...network.options, encrypted: "" }, driverState: { ...state, mtuBytes, encrypted: true } };
+    const room = MTU_KEY in network.options ? overlayMtu(host.underlay, true) : commonMtu(host, true, network.enableIpv6);
+    const driverState = { ...state, mtuBytes: Math.min(state.mtuBytes, room), encrypted: true };
+    return { ...network, options: { ...network.options, [ENCRYPTED_OPTION]: "" }, driverState };
+  }
+
+  lacksRoomToEncrypt(network: NetworkRecord, host: TunnelHost, linkMtuBytes: number): boolean {
+    const needed = [readOverlayOptions(network.options).mtuBytes ?? 0, network.enableIpv6 ? MTU_MIN_IPV6 : 0];
+    return needed.some((bytes) => bytes <= roomOn(host, linkMtuBytes, false) && bytes > roomOn(host, linkMtuBytes, true));
   }
 
   renumbered(network: NetworkRecord, host: DriverHost): NetworkRecord {
@@ -156,7 +166,7 @@ export class OverlayDriver implements Driver {
   /** Shows the VNIs, in Docker's form, and the MTU if the network is encrypted or its MTU isn't the one that this host's link suggests. */
   chosenOptions(network: NetworkRecord): Readonly<Record<string, string>> {
     const { vnis, mtuBytes } = overlayState(this.#here(network));
-    const isTold = isEncryptedOverlay(network) || (this.#underlay !== null && mtuBytes !== overlayMtu(this.#underlay));
+    const isTold = isEncrypted(network) || (this.#underlay !== null && mtuBytes !== overlayMtu(this.#underlay));
     return { [VNI_KEY]: vnis.join(","), ...(isTold && { [MTU_KEY]: String(mtuBytes) }) };
   }
 

@@ -150,10 +150,6 @@ export class RoutedDriver implements Driver {
     return { ...network, ipam };
   }
 
-  encrypts(network: NetworkRecord): boolean {
-    return stateOf(network).encrypted === true;
-  }
-
   declareNetwork(network: NetworkRecord): Declaration {
     if (network.ipam.length === 0) return {};
     const declared = bridgeNetwork(this.#asBridge(network));

@@ -90,6 +90,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "egress-address-idle": "Use an [address of this host](sandboxes.md#bandwidth-and-egress-address), on the default route's network.",
   "egress-unenforced": "Use a kernel with CONFIG_NF_TABLES_BRIDGE, or only Weft's networks.",
   "encryption-needed": ENCRYPT,
+  "encryption-pending": "Give the hosts [what the switch needs](encryption.md#older-overlays).",
   "endpoints-unknown": "Run the command on a manager.",
   "etcd-degraded": "Start [those managers](high-availability.md#managers-that-run-etcd), or remove them.",
   "etcd-full": "See [when etcd fails](high-availability.md#when-your-etcd-fails).",

@@ -6,8 +6,9 @@ import { shortId } from "../../../base/text.ts";
 import type { Driver, NetworkDraft } from "../../../drivers/driver.ts";
 import { DEFAULT_IPAM } from "../../../ipam/ipam.ts";
 import type { ReservedPrefix } from "../../../ipam/reserved-prefixes.ts";
+import { ENCRYPTED_OPTION } from "../../../records/encryption.ts";
 import type { IpamConfig, NetworkRecord } from "../../../records/records.ts";
-import { EGRESS_NETWORK, ENCRYPTED_OPTION, isMadeForDocker, roleOf } from "../../../records/roles.ts";
+import { EGRESS_NETWORK, isMadeForDocker, roleOf } from "../../../records/roles.ts";
 import { networkKey } from "../../../store/keys.ts";
 import type { Put } from "../../../store/store.ts";
 import { warnOfGateways } from "../../apply/lan-gateways.ts";
@@ -23,7 +24,7 @@ import {
   withFamilyOptions,
   withPlainLists,
 } from "../../checks/network-request.ts";
-import { areHostsFar } from "../../plan/own-overlays.ts";
+import { isEncryptedByDefault } from "../../checks/plain-traffic.ts";
 import { ownRecord } from "../../plan/ranges.ts";
 import { attempt, commit, commitThenApply, put, type Revert } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
@@ -193,15 +194,18 @@ export async function freeSubnet(context: Context, driverName: string, family: 4
 const isOnAllHosts = ({ cluster }: Pick<Context, "cluster">, { scope }: Pick<Driver, "scope">): boolean =>
   scope === "global" && (cluster?.self ?? null) !== null;
 
-/** A Compose file that names only the driver doesn't ask for its traffic to leave the host, so that traffic is never sent in the clear. */
-const isEncryptedByDefault = (context: Context, network: NetworkRecord): boolean =>
-  network.cluster && !(ENCRYPTED_OPTION in network.options) && (isMadeForDocker(network) || areHostsFar(context));
+/** Docker's networks get a smaller MTU if theirs leaves no room for encryption, because Docker may have set it for all networks. */
+async function newRecord(context: Context, driver: Driver, draft: NetworkDraft): Promise<NetworkRecord> {
+  const host = { ...context.host, networks: [...context.host.networks, ...networksElsewhere(context, driver)] };
+  const create = async (as: NetworkDraft): Promise<NetworkRecord> => ({ ...as, driverState: await driver.createNetwork(as, host) });
+  if (!isEncryptedByDefault(context, draft)) return await create(draft);
+  if (isMadeForDocker(draft)) return driver.encrypted!(await create(draft), host);
+  return await create({ ...draft, options: { ...draft.options, [ENCRYPTED_OPTION]: "" } });
+}
 
 async function storeAndApply(context: Context, driver: Driver, draft: NetworkDraft, puts: readonly Put[]): Promise<NetworkRecord> {
   const { id } = draft;
-  const host = { ...context.host, networks: [...context.host.networks, ...networksElsewhere(context, driver)] };
-  const asked: NetworkRecord = { ...draft, driverState: await driver.createNetwork(draft, host) };
-  const row = driver.encrypted !== undefined && isEncryptedByDefault(context, asked) ? driver.encrypted(asked, host) : asked;
+  const row = await newRecord(context, driver, draft);
   const network = ownRecord(context, row);
   await commitThenApply(context, {
     what: `network ${network.name}`,

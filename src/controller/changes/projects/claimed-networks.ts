@@ -11,11 +11,11 @@ import { render, say } from "../../../base/phrase.ts";
 import { someOf } from "../../../base/text.ts";
 import type { ClaimsView } from "../../../cluster/view.ts";
 import { newSubnetAndStart, RENAME_CAUTION, removalLine } from "../../../diagnostics/recreate.ts";
+import { ENCRYPTED_OPTION } from "../../../records/encryption.ts";
 import { type Claimant, isProjectNetwork, type NetworkClaim, PROJECT_NETWORK_LABEL } from "../../../records/network-claims.ts";
 import type { PolicyRecord } from "../../../records/policies.ts";
 import type { ComposeNames } from "../../../records/projects.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
-import { ENCRYPTED_OPTION } from "../../../records/roles.ts";
 import {
   checkClaim,
   checkClaimedSettings,

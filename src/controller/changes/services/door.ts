@@ -20,10 +20,8 @@ import {
 import { specOf, textOf } from "../../../records/published-ports.ts";
 import type { NetworkRecord, PublishedPort, ServiceRecord } from "../../../records/records.ts";
 import { isElsewhere, refusedPorts } from "../../apply/service-ports.ts";
-import { areHostsFar } from "../../plan/own-overlays.ts";
-import { isEncrypted } from "../../plan/peers.ts";
 import type { Context } from "../../state/context.ts";
-import { addressesOfService, doorNetwork, doorService, servicesWithDomains } from "../../views/doors.ts";
+import { doorNetwork, doorService } from "../../views/doors.ts";
 import { createNetwork } from "../networks/create.ts";
 import { removeNetwork } from "../networks/removal.ts";
 import { refusalsByHost } from "./agreed-ports.ts";
@@ -138,14 +136,9 @@ async function movePorts(context: Context, { id, labels, ports, cluster }: Servi
   await updateService(context, id, { publishAdd: added.map(specOf), labelAdd, labelRemove: PLACE_LABEL in labelAdd ? [] : [PLACE_LABEL] });
 }
 
-/** It is also encrypted if a network behind it is, because the network `ingress` may be created after its example. */
 async function createDoorNetwork(context: Context, isShared: boolean, name: string): Promise<NetworkRecord> {
-  const behind = servicesWithDomains(context).flatMap(({ id, cluster }) => (cluster ? addressesOfService(context, id) : []));
-  const options = {
-    ...(isShared && (areHostsFar(context) || behind.some(({ network }) => isEncrypted(context, network))) && { encrypted: "" }),
-    // Rules that open another firewall for it still apply when the network is created again.
-    ...(!isShared && !context.host.hasLink(GATEWAY) && { "com.docker.network.bridge.name": GATEWAY }),
-  };
+  // Rules that open another firewall for it still apply when the network is created again.
+  const options = isShared || context.host.hasLink(GATEWAY) ? {} : { "com.docker.network.bridge.name": GATEWAY };
   const request = { name, driver: isShared ? "overlay" : "bridge", labels: DOOR_LABELS, options };
   try {
     return await createNetwork(context, { ...request, enableIpv6: true });

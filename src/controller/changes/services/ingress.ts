@@ -3,40 +3,36 @@
 //
 //   client ─ any host: its rules translate host:8000 to the VIP ─> engine ─> a member here, or another host ─> a member there
 //
-// The network is created with the first published port, and encrypted whenever that is needed (plan/own-overlays.ts).
+// The network is created with the first published port, and is encrypted.
 // Users who want other settings can replace it while no service publishes ports.
 import { unavailable, WeftError } from "../../../base/errors.ts";
+import { isEncrypted, isOwnOverlay } from "../../../records/encryption.ts";
 import type { NetworkRecord } from "../../../records/records.ts";
 import { isMesh } from "../../../records/roles.ts";
-import { areHostsFar, becomesEncrypted, INGRESS_NETWORK } from "../../plan/own-overlays.ts";
+import { INGRESS_NETWORK, lacksEncryption } from "../../plan/own-overlays.ts";
 import type { Context } from "../../state/context.ts";
 import { otherHostsOf } from "../endpoints/meeting.ts";
 import { createNetwork } from "../networks/create.ts";
 import { encryptNetwork } from "../networks/encrypt.ts";
 import { takeNetwork } from "../networks/take.ts";
 
-/** Returns the cluster's ingress network, and creates it if it is missing. `encrypted`: for a service whose own networks are encrypted. */
-export async function ensureIngress(context: Context, encrypted: boolean): Promise<NetworkRecord> {
-  const isNeeded = encrypted || areHostsFar(context);
-  const network = await findOrCreate(context, isNeeded);
-  if (isNeeded) await encryptNetwork(context, network);
-  if (becomesEncrypted(context, network)) await otherHostsOf(context).meet([network]);
+/** Returns the cluster's ingress network, and creates it if it is missing. `mustEncrypt`: for a service whose own networks are encrypted. */
+export async function ensureIngress(context: Context, mustEncrypt: boolean): Promise<NetworkRecord> {
+  const network = await findOrCreate(context);
+  if (isOwnOverlay(network) && !isEncrypted(network) && (mustEncrypt || lacksEncryption(context, network))) {
+    await encryptNetwork(context, network);
+    await otherHostsOf(context).meet([network]);
+  }
   return context.state.networks.get(network.id) ?? network;
 }
 
-async function findOrCreate(context: Context, encrypted: boolean): Promise<NetworkRecord> {
+async function findOrCreate(context: Context): Promise<NetworkRecord> {
   const { state, pending, cluster } = context;
   const existing = (): NetworkRecord | undefined =>
     [...state.networks.values()].find((network) => isMesh(network) && !pending.has(network.id));
   const found = existing();
   if (found !== undefined) return found;
-  const request = {
-    name: INGRESS_NETWORK,
-    driver: "overlay",
-    ingress: true,
-    isAutomatic: true,
-    options: encrypted ? { encrypted: "" } : {},
-  };
+  const request = { name: INGRESS_NETWORK, driver: "overlay", ingress: true, isAutomatic: true };
   try {
     return await createNetwork(context, { ...request, enableIpv6: true });
   } catch (error) {

@@ -4,6 +4,7 @@ import { alreadyExists, forbidden, invalidArgument, notFound } from "../../../ba
 import type { Driver } from "../../../drivers/driver.ts";
 import { randomMac } from "../../../net/mac.ts";
 import { bareAddress } from "../../../net/text.ts";
+import { isEncrypted } from "../../../records/encryption.ts";
 import type { EndpointRecord, NetworkRecord, PublishedPort, ServiceRecord } from "../../../records/records.ts";
 import { endpointKey } from "../../../store/keys.ts";
 import { endConnections } from "../../apply/host-rules.ts";
@@ -11,7 +12,6 @@ import { checkEndpoint } from "../../checks/endpoint-request.ts";
 import { asItIs, type PlannedEndpoint, planEndpoint } from "../../checks/modes.ts";
 import type { EndpointView } from "../../plan/endpoints.ts";
 import { refuseEgressNetwork } from "../../plan/gwbridge.ts";
-import { isEncrypted } from "../../plan/peers.ts";
 import { isShared } from "../../plan/shared-services.ts";
 import { put } from "../../state/commit.ts";
 import { type Context, newId } from "../../state/context.ts";
@@ -117,7 +117,7 @@ export function withNetworks<T>(
     const withEntrance = (network: NetworkRecord | null): Promise<T> =>
       work(network === null ? current : [...current, entranceOn(network, context.drivers.get(network.driver))]);
     return await orReleasePorts(context, async () => {
-      const encrypts = ({ network }: PlannedVip): boolean => isEncrypted(context, network);
+      const encrypts = ({ network }: PlannedVip): boolean => isEncrypted(network);
       if (isShared(current)) return await withEntrance(await ensureIngress(context, current.some(encrypts)));
       // Docker's containers have no endpoint on the egress network.
       if (current.some(({ network }) => network.host !== undefined && !network.cluster)) return await work(current);

@@ -12,15 +12,13 @@ import type { ReplicaChanges } from "../../../cluster/replica.ts";
 import type { EndpointRow, NodeId } from "../../../cluster/rows.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import { DOOR_PORTS_LABEL } from "../../../records/doors.ts";
+import { awaitsEncryption, isEncrypted } from "../../../records/encryption.ts";
 import type { Id, NetworkRecord } from "../../../records/records.ts";
 import { remoteDeclarations } from "../../apply/other-hosts.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
 import { otherHostsOf } from "../../changes/endpoints/meeting.ts";
-import { encryptNetwork } from "../../changes/networks/encrypt.ts";
-import { encryptedNetworks } from "../../plan/key-pairs.ts";
+import { becomesEncrypted, encryptedNetworks } from "../../plan/key-pairs.ts";
 import { allRemoteEndpoints, remoteOwner, vtepAddress } from "../../plan/other-hosts.ts";
-import { becomesEncrypted, lacksEncryption } from "../../plan/own-overlays.ts";
-import { isEncrypted } from "../../plan/peers.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
 import { keyPartnersOf } from "../../state/key-partners.ts";
@@ -31,6 +29,7 @@ import { EndedPrograms } from "./ended-programs.ts";
 import { rememberListedNames } from "./former-names.ts";
 import { HostDrain } from "./host-drain.ts";
 import { followAbilities, PairKeys } from "./keys.ts";
+import { LateEncryption } from "./late-encryption.ts";
 import { HostPaths } from "./paths.ts";
 import { followPolicies, followRecords } from "./records.ts";
 
@@ -38,6 +37,7 @@ import { followPolicies, followRecords } from "./records.ts";
 const MEET_MS = 3000;
 
 export class ClusterFollower {
+  readonly encryption: LateEncryption;
   readonly #context: Context;
   readonly #drain: HostDrain;
   readonly #paths: HostPaths;
@@ -48,8 +48,6 @@ export class ClusterFollower {
   readonly #queue = new SerialQueue();
   /** Endpoints of other hosts that have changed since the last step, by id; null: they were removed. */
   #endpoints = new Map<Id, EndpointRow | null>();
-  /** The networks that this host has asked the serving manager to encrypt. */
-  readonly #encrypting = new Set<Id>();
   /** Whether a manager answered during the last step. What the key service knows about other hosts depends on that. */
   #wasConnected = false;
   #wasClone: boolean;
@@ -59,11 +57,13 @@ export class ClusterFollower {
   constructor(context: Context) {
     this.#context = context;
     this.#wasClone = context.cluster?.self?.isClone === true;
+    this.encryption = new LateEncryption(context);
     this.#drain = new HostDrain(context);
     this.#paths = new HostPaths(context);
     this.#keys = new PairKeys(context);
     this.#programs = new EndedPrograms(context, systemTimers, () => this.#soon());
     otherHostsOf(context).meet = (networks) => this.#meet(networks);
+    otherHostsOf(context).peersChanged = () => this.#soon();
     projectsOf(context).nameFreed = () => {
       this.#due.all = true;
       this.#soon();
@@ -165,7 +165,7 @@ export class ClusterFollower {
     if (!cluster?.self || networks.length === 0) return;
     const meet = async (): Promise<void> => {
       await cluster.awaitEndpointsOf(networks.map(({ id }) => id));
-      if (!networks.some((network) => isEncrypted(this.#context, network) || becomesEncrypted(this.#context, network))) {
+      if (!networks.some((network) => isEncrypted(network) || becomesEncrypted(this.#context, network))) {
         if (this.#endpoints.size > 0) await this.#declareEndpoints();
         return;
       }
@@ -215,10 +215,8 @@ export class ClusterFollower {
       if (due.all || due.hosts || due.paths) await this.#paths.follow(cluster);
       await this.#declareEndpoints();
       this.#drain.follow();
-      if (due.all || due.hosts || due.networks.size + due.services.size > 0) {
-        void this.#encryptOwnOverlays(cluster);
-        projectsOf(this.#context).changed();
-      }
+      this.encryption.follow(cluster);
+      if (due.all || due.hosts || due.networks.size + due.services.size > 0) projectsOf(this.#context).changed();
     } catch (error) {
       this.#due.all = true;
       log("error", "cannot apply the state of the cluster on this host", { error: (error as Error).message });
@@ -235,21 +233,10 @@ export class ClusterFollower {
     this.#wasClone = isClone;
   }
 
-  /** Steps don't wait for this, because the serving manager may not answer. The next comparison repeats what fails. */
-  async #encryptOwnOverlays(cluster: ClusterView): Promise<void> {
-    if (!cluster.self?.isManager || !cluster.isConnected) return;
-    const context = this.#context;
-    const plain = [...context.state.networks.values()].filter((one) => !this.#encrypting.has(one.id) && lacksEncryption(context, one));
-    for (const { id } of plain) this.#encrypting.add(id);
-    for (const network of plain) {
-      await attempt(context, `encrypting network ${network.name}`, () => encryptNetwork(context, network));
-      this.#encrypting.delete(network.id);
-    }
-  }
-
   /** A network that becomes encrypted gets its keys first. Without them, it would lose the other hosts, and the connections to them. */
   async #prepareEncryption(cluster: ClusterView, due: Due): Promise<void> {
-    if (![...this.#context.state.networks.values()].some((network) => becomesEncrypted(this.#context, network))) return;
+    const plain = [...this.#context.state.networks.values()].filter(awaitsEncryption);
+    if (!plain.some(({ id }) => cluster.networks()?.some((row) => row.id === id && isEncrypted(row)))) return;
     await this.#keys.follow(cluster);
     due.all = true;
   }
@@ -273,7 +260,7 @@ export class ClusterFollower {
     const networks = due.all || due.moved.size > 0 ? [...state.networks.values()] : keyed.size > 0 ? encryptedNetworks(this.#context) : [];
     for (const network of networks) {
       if (!network.cluster || drivers.get(network.driver).declareRemote === undefined) continue;
-      const encrypted = isEncrypted(this.#context, network);
+      const encrypted = isEncrypted(network);
       // Null: the host's endpoints are declared again in any case.
       const vteps = new Map<NodeId, string | null>();
       for (const node of cluster.nodesOn([network.id])) {

@@ -105,6 +105,10 @@ export class ControllerHost implements ClusterHost {
     return { attached: attached.subnets.map(formatPrefix), mtuBytes: underlay.mtuBytes };
   }
 
+  encryptionReports(): Readonly<Record<Id, string>> {
+    return this.#follower.encryption.reports;
+  }
+
   async uses(endpoints: readonly LeavingEndpoint[]): Promise<readonly EndpointUse[]> {
     await this.#follower.noteLeaving(endpoints);
     return await usesOfOthers(this.#context, endpoints);
