@@ -146,7 +146,7 @@ export interface KeyService {
   greet(addresses: readonly string[]): Promise<readonly string[]>;
   /** The peers of the cluster, by address. Call this whenever they change. Peers without an ability are only reached directly. */
   setAbilities(abilities: ReadonlyMap<string, PeerAbility>): Promise<void>;
-  /** Calls the listener when the kind of some peer's path changes. */
+  /** Calls the listener when a peer first answers, and when the kind of its path changes. */
   onPath(listener: () => void): void;
   /** What this host relays for others. */
   relayed(): Promise<readonly RelayedPair[]>;

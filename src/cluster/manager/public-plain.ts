@@ -7,7 +7,11 @@ import type { Replica } from "../replica.ts";
 import type { NodeRow } from "../rows.ts";
 
 /** Weft's own overlays don't count, because managers encrypt them for such a host. `before`: the host itself, if it asks again. */
-export function refusePublicPlain({ networks, nodes }: Replica, host: Omit<PlacedHost, "number">, before: NodeRow | undefined): void {
+export function refusePublicPlain(
+  { networks, nodes }: Pick<Replica, "networks" | "nodes">,
+  host: Omit<PlacedHost, "number">,
+  before: NodeRow | undefined,
+): void {
   const plain = [...networks.values()].filter((network) => isPlainUnasked(network) && !isOwnOverlay(network));
   if (plain.length === 0) return;
   for (const node of nodes.values()) {

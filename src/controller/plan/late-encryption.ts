@@ -8,12 +8,12 @@ import { isSameSite } from "../../cluster/sites.ts";
 import { isOwnOverlay, type PlainReason } from "../../records/encryption.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { ViewContext, ViewedCluster } from "../state/context.ts";
-import { hostPaths } from "./host-paths.ts";
 import { isUpgraded, keyPartners } from "./key-pairs.ts";
+import { vtepAddress } from "./other-hosts.ts";
 import { allHosts, lacksEncryption } from "./own-overlays.ts";
 import { hasKeys, peersOn, takesPeers } from "./peers.ts";
 
-type SwitchContext = Pick<ViewContext, "cluster" | "drivers" | "features" | "host" | "keys" | "state" | "underlay">;
+type SwitchContext = Pick<ViewContext, "cluster" | "drivers" | "host" | "keys" | "state" | "underlay">;
 
 /**
  *   ready          each pair that has plain traffic with this host has answered on its encrypted path
@@ -38,12 +38,11 @@ export function encryptionReport(context: SwitchContext, cluster: ViewedCluster,
 /** The hosts with which the network works today, and from which nothing has come back on the encrypted path. */
 export function unansweredHosts(context: SwitchContext, cluster: ViewedCluster, network: NetworkRecord): NodeRow[] {
   const self = cluster.node(cluster.self!.id)!;
-  const paths = hostPaths(context);
-  return keyPartners(context, cluster, [network]).filter((node) => {
-    const path = paths.get(node.id);
-    const hasAnswered = path !== undefined && path.kind !== "none" && path.roundTripMs !== null;
-    return !hasAnswered && isSameSite(self, node) && !isLost(node) && !isExcused(cluster, node);
-  });
+  const answering = (context.keys?.peers() ?? []).filter(({ heard, path }) => heard && path.kind !== "none");
+  const addresses = new Set<string | null>(answering.map(({ address }) => address));
+  return keyPartners(context, cluster, [network]).filter(
+    (node) => isSameSite(self, node) && !isLost(node) && !isExcused(cluster, node) && !addresses.has(vtepAddress(context, node, true)),
+  );
 }
 
 /** The hosts that have not reported that they are ready. */

@@ -315,10 +315,12 @@ export class HandshakePeer implements Peer {
   }
 
   #confirmed(): void {
+    const isFirst = !this.#isHeard;
     this.#isHeard = true;
     this.#confirmations++;
     this.#since = this.#host.clock.nowIso();
     this.#host.directory.heardFrom(this.address);
+    if (isFirst) this.#host.directory.changed();
   }
 
   /** Only the newest datagram under the current keys moves a peer, unless this host doesn't know yet where to answer. */

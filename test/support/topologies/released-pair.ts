@@ -3,7 +3,7 @@
 // @needs release:latest
 
 import { Daemon, WEFT } from "../daemon.ts";
-import type { Lab } from "../hosts.ts";
+import type { Host, Lab } from "../hosts.ts";
 import { earlierWeft } from "../packages/earlier.ts";
 import { LATEST_RELEASE } from "../packages/releases.ts";
 import { clusterHosts, hostOnLink, join } from "./cluster-hosts.ts";
@@ -12,6 +12,8 @@ const RELEASED = earlierWeft(LATEST_RELEASE);
 
 export interface ReleasedPair {
   readonly daemons: readonly Daemon[];
+  /** The namespace of the link, as in cluster-hosts.ts. */
+  readonly link: Host;
   /** Replaces a host's running daemon with this version's. */
   upgrade(at: number): Promise<void>;
   /** Starts the release on a host whose daemon is stopped. */
@@ -35,6 +37,7 @@ export async function releasedPair(lab: Lab): Promise<ReleasedPair> {
   await join({ link, hosts, daemons });
   return {
     daemons,
+    link,
     async upgrade(at) {
       programs[at] = WEFT;
       await daemons[at]!.replace();

@@ -2,6 +2,7 @@
 // 8000. Each line on stdin opens a connection, which is never opened again:
 //
 //   LABEL tcp ADDRESS PORT           echoes
+//   LABEL bulk ADDRESS PORT          the same, with packets of full size that repeat the label
 //   LABEL websocket ADDRESS DOMAIN   echoes, after an upgrade through HTTPS
 //   LABEL download ADDRESS DOMAIN    a response through HTTPS that never ends
 //
@@ -12,11 +13,12 @@ import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 
 const EVERY_MS = 200;
+const BULK_BYTES = 20_000;
 const UPGRADE = { connection: "Upgrade", upgrade: "websocket" };
 
-/** @param {import("node:stream").Writable} stream */
-function keepWriting(stream) {
-  const timer = setInterval(() => stream.write("x"), EVERY_MS);
+/** @param {import("node:stream").Writable} stream @param {string | Buffer} data */
+function keepWriting(stream, data = "x") {
+  const timer = setInterval(() => stream.write(data), EVERY_MS);
   stream.on("close", () => clearInterval(timer));
 }
 
@@ -34,6 +36,7 @@ function open(line) {
       .on("error", broke)
       .on("close", () => broke("closed"));
   if (kind === "tcp") return keepWriting(watch(connect(Number(target), host)));
+  if (kind === "bulk") return keepWriting(watch(connect(Number(target), host)), Buffer.alloc(BULK_BYTES, label));
   const headers = { host: target, ...(kind === "websocket" && UPGRADE) };
   request({ host, servername: target, headers, rejectUnauthorized: false, agent: false })
     .on("upgrade", (_, socket) => keepWriting(watch(socket)))
