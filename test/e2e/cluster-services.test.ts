@@ -47,8 +47,8 @@ const addressOfName = async (daemon: Daemon, from: string, name: string): Promis
 
 describe("a service of the cluster", () => {
   it.each([
-    ["plain", []],
-    ["secret", ["--opt", "encrypted"]],
+    ["plain", ["--opt", "encrypted=false"]],
+    ["secret", []],
   ])("has members on all hosts of the %s network, which see who calls", async (network, flags) => {
     const service = `${network}-web`;
     await a!.must("network", "create", "-d", "overlay", "--ipv6", ...flags, network);

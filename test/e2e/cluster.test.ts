@@ -34,8 +34,8 @@ const namesOf = async (daemon: Daemon): Promise<string[]> => (await daemon.json(
 
 describe("a cluster of three hosts", () => {
   it.each([
-    ["plain", []],
-    ["encrypted", ["--opt", "encrypted"]],
+    ["plain", ["--opt", "encrypted=false"]],
+    ["encrypted", []],
   ])("has a %s network on all of them, and names that lead across", async (name, flags) => {
     await a!.must("network", "create", "-d", "overlay", "--ipv6", ...flags, name);
     // The sandboxes are created at the same time, so their hosts ask for addresses at the same time too.

@@ -132,7 +132,7 @@ describe.runIf(BY_KERNEL)("a routed network inside VXLAN", () => {
 describe.runIf(BY_KERNEL)("pings between hosts", () => {
   let [client, server]: Box[] = [];
   beforeAll(async () => {
-    await a.must("network", "create", "-d", "overlay", "--ipv6", "lab");
+    await a.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--ipv6", "lab");
     [client, server] = [await box(a, "lab", "lab-a"), await box(b, "lab", "lab-b")];
     await reach(client.host, server);
   });
@@ -175,7 +175,8 @@ describe.runIf(BY_KERNEL)("the routing mesh", () => {
     client = await lab.host("out");
     for (const [i, host] of cluster.hosts.entries())
       await lab.wire([host, "out0", `10.77.${i}.1/24`, `fd77:${i}::1/64`], [client, `to${i}`, `10.77.${i}.2/24`, `fd77:${i}::2/64`], 1500);
-    await a.must("network", "create", "-d", "overlay", "--ipv6", "front");
+    await a.must("network", "create", "-d", "overlay", "--ingress", "--opt", "encrypted=false", "--ipv6", "ingress");
+    await a.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--ipv6", "front");
     await a.must(
       "service",
       "create",

@@ -19,7 +19,8 @@ let [client, server]: Host[] = [];
 beforeAll(async () => {
   cluster = await joined(lab, 2);
   [a, b] = cluster.daemons;
-  await a!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "lab");
+  const subnets = ["--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64"];
+  await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", ...subnets, "lab");
   const network = (name: "a" | "b"): string => `lab,ip=${ADDRESSES[name][0]},ip6=${ADDRESSES[name][1]}`;
   await a!.must("sandbox", "create", "--network", network("a"), "client");
   await eventually("the other host knows the network", async () => (await b!.cli(["network", "inspect", "lab"])).code === 0);

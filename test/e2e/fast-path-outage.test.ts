@@ -44,7 +44,8 @@ beforeAll(async () => {
   await join(cluster);
   [here, there] = cluster.daemons;
   talker = new Talker(lab, here!.host);
-  await here!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "lab");
+  const subnets = ["--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64"];
+  await here!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", ...subnets, "lab");
   await eventually("the other host knows the network", async () => (await there!.cli(["network", "inspect", "lab"])).code === 0);
   await Promise.all([create(here!, "a"), create(here!, "b"), create(there!, "far")]);
 });

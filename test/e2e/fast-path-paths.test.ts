@@ -30,7 +30,7 @@ let [a, b]: Daemon[] = [];
 
 beforeAll(async () => {
   [a, b] = (await joined(lab, 2)).daemons;
-  await a!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "lab");
+  await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--subnet", "10.84.0.0/24", "lab");
   await a!.must("sandbox", "create", "--network", "lab,ip=10.84.0.11", "client");
   await eventually("the other host knows the network", async () => (await b!.cli(["network", "inspect", "lab"])).code === 0);
   await b!.must("sandbox", "create", "--network", `lab,ip=${SERVER}`, "server");

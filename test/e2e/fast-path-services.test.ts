@@ -20,7 +20,7 @@ let client: Host;
 beforeAll(async () => {
   cluster = await joined(lab, 2);
   [a, b] = cluster.daemons;
-  await a!.must("network", "create", "-d", "overlay", "--ipv6", "lab");
+  await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--ipv6", "lab");
   await a!.must("sandbox", "create", "--network", "lab", "client");
   client = await a!.enter("client");
 });

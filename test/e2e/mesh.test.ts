@@ -216,40 +216,35 @@ print(n, sizes)`;
     await a!.must("service", "rm", "plain");
   });
 
-  it("uses an ingress network that the user has made, also an encrypted one", async () => {
+  it("uses an ingress network that the user has made, also a plain one", async () => {
     expect((await a!.cli(["network", "rm", "ingress"])).stderr).toMatch(
       /network ingress has active endpoints.*service web publishes ports through it/,
     );
     await removeService("web");
     await a!.must("network", "rm", "ingress");
-    await a!.must("network", "create", "-d", "overlay", "--ingress", "--subnet", "10.200.0.0/24", "--opt", "encrypted", "entrance");
-    await service("safe", "-p", `8001:${CLIENT}`);
+    await a!.must("network", "create", "-d", "overlay", "--ingress", "--subnet", "10.200.0.0/24", "--opt", "encrypted=false", "entrance");
+    await service("other", "-p", `8001:${CLIENT}`);
     for (const at of cluster.daemons.keys()) expect(await ask(outside, addressOf(at), 8001), `host ${at}`).toBe(OUTSIDE4);
     expect((await a!.json("network", "inspect", "entrance"))[0].IPAM.Config[0].Subnet).toBe("10.200.0.0/24");
-    await removeService("safe");
+    await removeService("other");
     await a!.must("network", "rm", "entrance");
   });
 
-  it("crosses an encrypted ingress network if that of its service is", async () => {
-    await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted", "vault");
-    await a!.must("service", "create", "--network", "vault", "-p", "8400:80", "sealed");
-    expect((await a!.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted");
-    await a!.must("service", "rm", "sealed");
-    await a!.must("network", "rm", "ingress");
-    await a!.must("service", "create", "--network", "front", "-p", "8401:80", "open");
-    const late = await a!.cli(["service", "create", "--network", "vault", "-p", "8400:80", "sealed"]);
-    expect(late).toMatchObject({
+  it("crosses an encrypted ingress network by default, even if that of its service is plain", async () => {
+    await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "bulk");
+    await a!.must("service", "create", "--network", "bulk", "-p", "8401:80", "open");
+    expect((await a!.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted", "");
+    expect(await a!.cli(["service", "create", "--network", "front", "-p", "8400:80", "sealed"])).toMatchObject({
       code: 0,
       stderr: expect.not.stringContaining(wording("src/controller/views/plain-networks.ts", "between hosts unencrypted")),
     });
-    expect((await a!.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted");
   });
 
   it("warns if the user's own ingress network is plain, and that of the service isn't", async () => {
     await a!.must("service", "rm", "open", "sealed");
     await a!.must("network", "rm", "ingress");
-    await a!.must("network", "create", "-d", "overlay", "--ingress", "ingress");
-    expect(await a!.cli(["service", "create", "--network", "vault", "-p", "8400:80", "sealed"])).toMatchObject({
+    await a!.must("network", "create", "-d", "overlay", "--ingress", "--opt", "encrypted=false", "ingress");
+    expect(await a!.cli(["service", "create", "--network", "front", "-p", "8400:80", "sealed"])).toMatchObject({
       code: 0,
       stderr: expect.stringMatching(/service sealed cross network ingress between hosts unencrypted/),
     });

@@ -43,7 +43,7 @@ beforeAll(async () => {
   api = await connect({ socket: linux.socket });
   lab.defer(() => api.close());
   await init(linux);
-  await linux.must("network", "create", "-d", "overlay", "--subnet", "10.51.0.0/24", "plain");
+  await linux.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--subnet", "10.51.0.0/24", "plain");
   await linux.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.52.0.0/24", "secret");
   await linux.must("sandbox", "create", "--network", `plain,ip=${ON_LINUX.plain}`, "--network", `secret,ip=${ON_LINUX.secret}`, "db");
 });

@@ -44,7 +44,8 @@ describe.runIf(BY_KERNEL)("the second port", () => {
       await cluster.link.ethtool(`port${i}`, cuts);
     }
     const vni = `com.docker.network.driver.overlay.vxlanid_list=${VNI}`;
-    await a!.must("network", "create", "-d", "overlay", "-o", vni, "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "lab");
+    const subnets = ["--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64"];
+    await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "-o", vni, ...subnets, "lab");
     await a!.must("sandbox", "create", "--network", "lab", "client");
     await eventually("the other host knows the network", async () => (await b!.cli(["network", "inspect", "lab"])).code === 0);
     await b!.must("sandbox", "create", "--network", `lab,ip=${SERVER},ip6=${SERVER6},mac=${MAC}`, "server");

@@ -38,7 +38,7 @@ test("a closed host is gone, and a killed one loses its connections without a wa
   const api = await connect({ socket: linux.socket });
   lab.defer(() => api.close());
   await init(linux);
-  await linux.must("network", "create", "-d", "overlay", "plain");
+  await linux.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain");
   await linux.must("network", "create", "-d", "overlay", "--opt", "encrypted", "secret");
   await linux.must("service", "create", "--network", "secret", "web");
   const laptop = await Laptop.on(lab, cluster, "laptop", "10.79.0.101");

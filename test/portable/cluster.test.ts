@@ -16,9 +16,9 @@ async function overlay(manager: Api, workers: readonly Api[], options: Record<st
 
 describe("a cluster of portable hosts", () => {
   it.each([
-    ["a plain", {}],
-    ["an encrypted", { encrypted: "" }],
-  ])("connects machines by name over %s overlay, and balances a service", async (_, options) => {
+    ["a plain", { encrypted: "false" }, false],
+    ["an encrypted", {}, true],
+  ])("connects machines by name over %s overlay, and balances a service", async (_, options, isEncrypted) => {
     const [a, b, c] = await cluster("a", "b", "c");
     await overlay(a, [b, c], options);
     await a.service.create({ name: "web", networks: [{ network: "lab" }] });
@@ -38,7 +38,7 @@ describe("a cluster of portable hosts", () => {
     // A host lists another host's member before its engine has it as a backend.
     await expect.poll(answers).toEqual(new Set(["hello one", "hello two"]));
     const { associations } = await c.key.associations();
-    expect(associations.some(({ packets }) => Number(packets) >= 10)).toBe("encrypted" in options);
+    expect(associations.some(({ packets }) => Number(packets) >= 10)).toBe(isEncrypted);
     for (const one of [a, b, c]) expect(await warningsOf(one)).toEqual([]);
     const { clusterHosts, clusterDiagnostics } = await a.node.status({ cluster: true });
     expect({ clusterHosts, clusterDiagnostics }).toEqual({ clusterHosts: 3, clusterDiagnostics: [] });

@@ -49,7 +49,7 @@ export async function encryptedHosts(
   writeFileSync(keyFile, `${line}\n`, { mode: 0o600 });
   const side = async (daemon: Daemon, peer: string, names: readonly (keyof typeof ADDRESSES)[]) => {
     await daemon.must("network", "create", "--opt", "encrypted", ...overlay("safe", SAFE_VNI, 51));
-    await daemon.must("network", "create", ...overlay("plain", PLAIN_VNI, 52));
+    await daemon.must("network", "create", "--opt", "encrypted=false", ...overlay("plain", PLAIN_VNI, 52));
     await daemon.must("peer", "add", "--key-file", keyFile, ...(transport === undefined ? [] : ["--esp-transport", transport]), peer);
     for (const name of names) {
       const [ipv4, ipv6] = ADDRESSES[name];

@@ -49,6 +49,8 @@ const ON_LAN = {
   inOutage: {},
 } as const;
 
+const PLAIN_OVERLAY = "-d overlay --opt encrypted=false";
+
 const KINDS: readonly Kind[] = [
   {
     ...{ name: "bridged", network: "-d bridge", sandboxes: { here: "-p 8001:5432", beside: "" }, port: 8001 },
@@ -56,7 +58,7 @@ const KINDS: readonly Kind[] = [
     inOutage: { "here > beside": "new", "here > neighbor": "new", "neighbor > port": "new" },
   },
   {
-    ...{ name: "overlay", network: "-d overlay", ...ACROSS, paths: [...ACROSS.paths, "here > neighbor"] },
+    ...{ name: "overlay", network: PLAIN_OVERLAY, ...ACROSS, paths: [...ACROSS.paths, "here > neighbor"] },
     inOutage: { ...ACROSS.inOutage, "here > neighbor": "new" },
   },
   {
@@ -72,12 +74,18 @@ const KINDS: readonly Kind[] = [
   { name: "macvlan", network: `-d macvlan ${onLan("lan0", 1)}`, ...ON_LAN },
   { name: "ipvlan", network: `-d ipvlan ${onLan("lan1", 2)}`, ...ON_LAN },
   {
-    ...{ name: "service", network: "-d overlay", service: "-p 8002:5432", sandboxes: { here: "", there: "--service service" }, port: 8002 },
+    ...{
+      name: "service",
+      network: PLAIN_OVERLAY,
+      service: "-p 8002:5432",
+      sandboxes: { here: "", there: "--service service" },
+      port: 8002,
+    },
     paths: ["here > vip", "neighbor > port"],
     inOutage: { "here > vip": "open", "neighbor > port": "open" },
   },
   {
-    ...{ name: "limited", network: "-d overlay", sandboxes: { here: "--egress 10.0.0.0/8,fd00::/8", there: "" }, paths: ACROSS.paths },
+    ...{ name: "limited", network: PLAIN_OVERLAY, sandboxes: { here: "--egress 10.0.0.0/8,fd00::/8", there: "" }, paths: ACROSS.paths },
     inOutage: { "here > there": "open", "there > here": "open" },
   },
 ];
@@ -171,7 +179,10 @@ async function create(all: Site, kind: Kind, row: number): Promise<void> {
   const [length4, length6] = network.includes("routed") ? [16, 56] : [24, 64];
   const subnets = network.includes("--subnet") ? "" : `--subnet 10.${80 + row}.0.0/${length4} --subnet fd${80 + row}::/${length6}`;
   await creator.must("network", "create", "--ipv6", ...words(`${network} ${subnets}`), name);
-  if (service !== undefined) await creator.must("service", "create", "--network", name, ...words(service), name);
+  if (service !== undefined) {
+    await creator.must("network", "create", "--ipv6", "--ingress", ...words(PLAIN_OVERLAY), "ingress");
+    await creator.must("service", "create", "--network", name, ...words(service), name);
+  }
   for (const end of endsOf(kind)) {
     const { daemon } = machineOf(all, end);
     const inspect = [service === undefined ? "network" : "service", "inspect", name];

@@ -105,7 +105,8 @@ export class OutageScene {
     await lan.router.ip("address add 2001:db8::fe/64 dev switch nodad");
     await a.system.network.ip(`address add ${IPV6_OF_A}/64 dev eth0 nodad`);
     await b.must(/weft cluster join .*/.exec(await a.must("weft cluster init"))![0]);
-    await a.must("weft network create -d overlay --docker plain && weft network create -d overlay --opt encrypted --docker secret");
+    await a.must("weft network create -d overlay --opt encrypted=false --ingress --ipv6 ingress");
+    await a.must("weft network create -d overlay --opt encrypted=false --docker plain && weft network create -d overlay --docker secret");
     await a.must("weft service create --network plain -p 8090:80 on-a && weft service create --network plain -p 8091:80 on-b");
     for (const host of [a, b])
       await eventually("Docker has the overlays", async () => (await host.type("docker network inspect plain secret")).code === 0);

@@ -39,7 +39,7 @@ async function addNetworks(host: StoredHost): Promise<void> {
     host,
     `network create --subnet 10.90.0.0/24 --ip-range 10.90.0.128/25 --aux-address printer=10.90.0.9 --ipv6 --subnet fd90::/64 --label a=b lab
     network create --internal -o com.docker.network.bridge.enable_icc=false closed
-    network create -d overlay --subnet 10.91.0.0/24 --subnet 10.92.0.0/24 wide
+    network create -d overlay --opt encrypted=false --subnet 10.91.0.0/24 --subnet 10.92.0.0/24 wide
     network create ${SECRET_NETWORK}
     network create -d macvlan -o parent=up1 --subnet 10.95.0.0/24 --ip-range 10.95.0.128/25 lan
     network create -d ipvlan -o parent=up0.7 --subnet 10.94.0.0/24 --ip-range 10.94.0.128/25 vlan
@@ -124,7 +124,7 @@ async function addCluster({ manager, worker }: StoredHosts): Promise<void> {
     `node update --label-add rack=7 worker
     network create -d overlay --ingress --subnet 10.9.0.0/24 --opt encrypted ingress
     network create -d overlay --opt encrypted --subnet 10.70.0.0/24 --ipv6 --subnet fd70::/64 prod
-    network create -d overlay --subnet 10.71.0.0/24 guarded
+    network create -d overlay --opt encrypted=false --subnet 10.71.0.0/24 guarded
     network create -d routed --subnet 10.245.0.0/16 pods
     service create --network prod --health tcp:80 -p 8000:80 api
     service create --network prod --endpoint-mode dnsrr workers

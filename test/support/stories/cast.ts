@@ -11,7 +11,7 @@ export const NETWORKS = {
   app: { name: "app", ipam: [{ subnet: "10.2.0.0/24" }] },
   lan: { name: "lan", driver: "ipvlan", ipam: [{ subnet: "10.6.0.0/24" }], options: { parent: "eth0" } },
   wire: { name: "wire", driver: "macvlan", ipam: [{ subnet: "10.5.0.0/24" }], options: { parent: "eth0" } },
-  far: { name: "far", driver: "overlay", ipam: [{ subnet: "10.9.0.0/24" }] },
+  far: { name: "far", driver: "overlay", ipam: [{ subnet: "10.9.0.0/24" }], options: { encrypted: "false" } },
   safe: { name: "safe", driver: "overlay", ipam: [{ subnet: "10.8.0.0/24" }], options: { encrypted: "" } },
   pods: { name: "pods", driver: "routed", ipam: [{ subnet: "10.7.0.0/24" }], options: { "weft.range.ipv4": "28" } },
 } satisfies Record<string, CreateNetworkRequest>;

@@ -243,7 +243,7 @@ describe("a peer that was heard, and is silent", () => {
 describe("an encrypted network that has no peer with keys", () => {
   it("is named by cluster keys ls, with what to do, beside the list", async () => {
     await weft(["network", "create", "-d", "overlay", "--opt", "encrypted", "prod"]);
-    await weft(["network", "create", "-d", "overlay", "plain"]);
+    await weft(["network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain"]);
     const alone = await weft(["cluster", "keys", "ls"]);
     expect(alone).toMatchObject({ code: 0, stdout: expect.stringMatching(/^PEER .*\n$/) });
     expect(alone.stderr).toMatch(/^weft: network prod is encrypted, .* `weft peer add --key-file FILE ADDRESS` on both hosts\n$/);
@@ -322,7 +322,7 @@ describe("what others show", () => {
 
   it("capture --decrypt: of the underlay, the encrypted networks' domains", async () => {
     await weft(["network", "create", "-d", "overlay", "--opt", "encrypted", "prod"]);
-    await weft(["network", "create", "-d", "overlay", "plain"]);
+    await weft(["network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain"]);
     const file = join(folder, "inner.pcapng");
     expect(await weft(["capture", "underlay", "--decrypt", "-w", file])).toMatchObject({ code: 0 });
     const { id } = api.controller.networks.inspect("prod").network;

@@ -16,15 +16,6 @@ async function given(...lines: string[]): Promise<void> {
 }
 
 describe("network create", () => {
-  it.each([
-    [[], true],
-    [["--opt", "encrypted"], false],
-    [["--opt", "encrypted=false"], false],
-  ])("tells a person whether an overlay with %j is plain by default", async (flags, tells) => {
-    const { code, stderr } = await weft(["network", "create", "-d", "overlay", ...flags, "wide"], { terminal: true });
-    expect([code, stderr.includes("isn't encrypted")]).toEqual([0, tells]);
-  });
-
   it("passes the flags of configuration and ingress networks on", async () => {
     await given(
       "network create --config-only settings",

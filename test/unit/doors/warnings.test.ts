@@ -63,7 +63,7 @@ beforeEach(async () => {
   vi.stubEnv("PATH", folder);
   cluster = await ControlledCluster.of(1);
   [manager, worker] = [cluster.hosts[0]!, await cluster.joinWorker()];
-  await done(manager.controller.networks.create({ name: "apps", driver: "overlay" }));
+  await done(manager.controller.networks.create({ name: "apps", driver: "overlay", options: { encrypted: "false" } }));
   await done(manager.controller.networks.create({ name: "own" }));
 });
 afterEach(async () => {

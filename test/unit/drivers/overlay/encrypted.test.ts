@@ -23,6 +23,8 @@ const encrypted = (name: string, options: Record<string, string> = {}) => ({
   options: { encrypted: "", ...options },
 });
 
+const plain = (name: string) => ({ name, driver: "overlay", options: { encrypted: "false" } });
+
 const vteps = ({ controller, datapath }: Bench, network: string): string[] => {
   const { domains } = controller.networks.inspect(network);
   return datapath
@@ -58,7 +60,7 @@ describe("the option encrypted", () => {
     });
     expect(controller.networks.list().map(({ name }) => name)).not.toContain("n");
     expect(datapath.declared.size).toBe(0);
-    await controller.networks.create({ name: "plain", driver: "overlay" });
+    await controller.networks.create(plain("plain"));
     await expect(controller.peers.add("192.0.2.2", undefined, undefined, seed())).rejects.toMatchObject({ code: "UNAVAILABLE" });
   });
 });
@@ -100,7 +102,7 @@ describe("peers of an encrypted network", () => {
     const bench = await startController();
     const { controller } = bench;
     await controller.networks.create(encrypted("secret"));
-    await controller.networks.create({ name: "plain", driver: "overlay" });
+    await controller.networks.create(plain("plain"));
     await expect(controller.peers.add("192.0.2.2", undefined, "secret")).rejects.toMatchObject({
       code: "FORBIDDEN",
       message: expect.stringMatching(/secret is encrypted, but peer 192\.0\.2\.2 has no keys: use --key-file/),
@@ -153,7 +155,7 @@ describe("peers of an encrypted network", () => {
     const bench = await startController();
     const { controller, keys } = bench;
     await controller.networks.create(encrypted("a"));
-    await controller.networks.create({ name: "plain", driver: "overlay" });
+    await controller.networks.create(plain("plain"));
     await controller.peers.add("192.0.2.2", undefined, "plain");
     await expect(controller.peers.add("192.0.2.2", undefined, "a", seed())).rejects.toMatchObject({
       code: "FORBIDDEN",
