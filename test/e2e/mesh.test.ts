@@ -43,8 +43,8 @@ beforeAll(async () => {
 afterAll(() => lab.dispose());
 
 /** Creates a service, and a member on host b that says its name at one port and the client's address at the other. */
-async function service(name: string, ...flags: readonly string[]): Promise<void> {
-  await a!.must("service", "create", "--network", "front", ...flags, name);
+async function service(name: string, network: string, ...flags: readonly string[]): Promise<void> {
+  await a!.must("service", "create", "--network", network, ...flags, name);
   await eventually(`service ${name} is known`, async () => (await b!.cli(["service", "inspect", name])).code === 0);
   const created = await b!.cli(["sandbox", "create", "--service", name, `${name}-b`]);
   expect(created).toMatchObject({
@@ -78,9 +78,42 @@ async function removeService(name: string): Promise<void> {
   await a!.must("service", "rm", name);
 }
 
+/** Publishes another port of the service, and sends a long stream and long datagrams through each host. */
+async function expectMuchData(name: string): Promise<void> {
+  const program = `
+import socket, sys, threading
+t = socket.create_server(("", 5002)); u = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); u.bind(("", 5002))
+def tcp():
+    while True:
+        s, _ = t.accept(); n = 0
+        while (part := s.recv(65536)): n += len(part)
+        s.sendall(b"x" * n); s.close()
+def udp():
+    while True:
+        data, client = u.recvfrom(65536); u.sendto(data, client)
+for f in (tcp, udp): threading.Thread(target=f).start()
+print("serving", flush=True)`;
+  await lab.background(await b!.enter(`${name}-b`), [...PYTHON, program]).until(/serving/);
+  await a!.must("service", "update", "--publish-add", "8002:5002", "--publish-add", "8002:5002/udp", name);
+  const client = `
+import socket, sys
+s = socket.create_connection((sys.argv[1], 8002), 10); s.sendall(b"x" * 3000000); s.shutdown(socket.SHUT_WR); n = 0
+while (part := s.recv(65536)): n += len(part)
+u = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); u.settimeout(1); u.connect((sys.argv[1], 8002)); sizes = []
+for size in (100, 1472, 5000):
+    for _ in range(5):
+        try: u.send(b"y" * size); sizes.append(len(u.recv(65536))); break
+        except OSError: pass
+print(n, sizes)`;
+  for (const at of cluster.daemons.keys()) {
+    const said = await outside.must([...PYTHON, client, addressOf(at)]);
+    expect(said.trim(), `by host ${at}`).toBe("3000000 [100, 1472, 5000]");
+  }
+}
+
 describe("a port that a service of the cluster publishes", () => {
   it("is open on every host, for clients of every kind", async () => {
-    await service("web", "-p", `8000:${NAME}`, "-p", `8001:${CLIENT}`, "-p", `8001:${CLIENT}/udp`);
+    await service("web", "front", "-p", `8000:${NAME}`, "-p", `8001:${CLIENT}`, "-p", `8001:${CLIENT}/udp`);
     for (const at of cluster.daemons.keys()) {
       expect(await answering(outside, addressOf(at), 8000)).toEqual(["web-b"]);
       for (const kind of KINDS) {
@@ -125,35 +158,7 @@ describe("a port that a service of the cluster publishes", () => {
   });
 
   it("carries much data both ways, and datagrams longer than the way between hosts lets pass", async () => {
-    const program = `
-import socket, sys, threading
-t = socket.create_server(("", 5002)); u = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); u.bind(("", 5002))
-def tcp():
-    while True:
-        s, _ = t.accept(); n = 0
-        while (part := s.recv(65536)): n += len(part)
-        s.sendall(b"x" * n); s.close()
-def udp():
-    while True:
-        data, client = u.recvfrom(65536); u.sendto(data, client)
-for f in (tcp, udp): threading.Thread(target=f).start()
-print("serving", flush=True)`;
-    await lab.background(await b!.enter("web-b"), [...PYTHON, program]).until(/serving/);
-    await a!.must("service", "update", "--publish-add", "8002:5002", "--publish-add", "8002:5002/udp", "web");
-    const client = `
-import socket, sys
-s = socket.create_connection((sys.argv[1], 8002), 10); s.sendall(b"x" * 3000000); s.shutdown(socket.SHUT_WR); n = 0
-while (part := s.recv(65536)): n += len(part)
-u = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); u.settimeout(1); u.connect((sys.argv[1], 8002)); sizes = []
-for size in (100, 1472, 5000):
-    for _ in range(5):
-        try: u.send(b"y" * size); sizes.append(len(u.recv(65536))); break
-        except OSError: pass
-print(n, sizes)`;
-    for (const at of cluster.daemons.keys()) {
-      const said = await outside.must([...PYTHON, client, addressOf(at)]);
-      expect(said.trim(), `by host ${at}`).toBe("3000000 [100, 1472, 5000]");
-    }
+    await expectMuchData("web");
   });
 
   it("is refused if other hosts have it, and says who", async () => {
@@ -208,7 +213,7 @@ print(n, sizes)`;
   });
 
   it("is open with mode=host from a member's start to its end, also without a VIP", async () => {
-    await service("plain", "--endpoint-mode", "dnsrr", "-p", `published=8201,target=${CLIENT},mode=host`);
+    await service("plain", "front", "--endpoint-mode", "dnsrr", "-p", `published=8201,target=${CLIENT},mode=host`);
     expect(await ask(outside, addressOf(1), 8201)).toBe(OUTSIDE4);
     expect(await ask(outside, address6Of(1), 8201)).toBe(OUTSIDE6);
     await removeMember("plain");
@@ -223,15 +228,16 @@ print(n, sizes)`;
     await removeService("web");
     await a!.must("network", "rm", "ingress");
     await a!.must("network", "create", "-d", "overlay", "--ingress", "--subnet", "10.200.0.0/24", "--opt", "encrypted=false", "entrance");
-    await service("other", "-p", `8001:${CLIENT}`);
+    await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "bulk");
+    await service("other", "bulk", "-p", `8001:${CLIENT}`);
     for (const at of cluster.daemons.keys()) expect(await ask(outside, addressOf(at), 8001), `host ${at}`).toBe(OUTSIDE4);
     expect((await a!.json("network", "inspect", "entrance"))[0].IPAM.Config[0].Subnet).toBe("10.200.0.0/24");
+    await expectMuchData("other");
     await removeService("other");
     await a!.must("network", "rm", "entrance");
   });
 
   it("crosses an encrypted ingress network by default, even if that of its service is plain", async () => {
-    await a!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "bulk");
     await a!.must("service", "create", "--network", "bulk", "-p", "8401:80", "open");
     expect((await a!.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted", "");
     expect(await a!.cli(["service", "create", "--network", "front", "-p", "8400:80", "sealed"])).toMatchObject({

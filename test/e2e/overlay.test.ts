@@ -71,8 +71,8 @@ test("the kernel's VXLAN device and Weft understand each other, with IPv4 and IP
 });
 
 describe.each([
-  { name: "plain", options: [], subnet: "10.41.0", wire: "readable", replayed: 0 },
-  { name: "secret", options: ["--opt", "encrypted"], subnet: "10.42.0", wire: "opaque", replayed: 1 },
+  { name: "plain", options: ["--opt", "encrypted=false"], subnet: "10.41.0", wire: "readable", replayed: 0 },
+  { name: "secret", options: [], subnet: "10.42.0", wire: "opaque", replayed: 1 },
 ])("the cluster's network $name", ({ name, options, subnet, wire, replayed }) => {
   const address = `${subnet}.20`;
   let client: Host;

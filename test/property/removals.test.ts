@@ -97,7 +97,8 @@ it.each(Array.from({ length: 8 }, (_, seed) => seed))("leave nothing behind on t
   const names = ["a", "b", "c"];
   const [first] = cluster.hosts;
   for (const name of names) {
-    await cluster.finish(first!.controller.networks.create({ name, driver: "overlay" }));
+    const options = { encrypted: String(name !== "a") };
+    await cluster.finish(first!.controller.networks.create({ name, driver: "overlay", options }));
     await cluster.finish(first!.controller.services.create({ name: `of-${name}`, networks: [{ network: name }] }));
   }
   await cluster.settle();

@@ -9,7 +9,7 @@ import { sentences } from "../../support/diagnostics.ts";
 import { endpointRow, overlayRecord, TestCluster } from "../../support/fakes/cluster.ts";
 import { startController } from "../../support/fakes/controller.ts";
 
-const web = { ...overlayRecord("web", ["10.1.0.0/24"]), cluster: true };
+const web = { ...overlayRecord("web", ["10.1.0.0/24"]), cluster: true, options: { encrypted: "false" } };
 const b = { id: "b", name: "b", number: 2, addresses: ["192.0.2.2"], vxlanPort: 4789, joinedAt: "" } as unknown as NodeRow;
 const row = (n: number, ipv4 = `10.1.0.${n}/24`): EndpointRow => ({
   ...endpointRow(b, web, `${n}`, ipv4, null),

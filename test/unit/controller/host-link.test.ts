@@ -132,7 +132,9 @@ it("warns if this host is attached to a network's subnet later, and keeps the in
 
 it("gives a network the MTU that fits on all hosts, unless the user names one", async () => {
   const { controller } = await manager({ name: "old" }, { name: "b", mtuBytes: 1400 }, { name: "c", mtuBytes: 1500 });
-  expect((await controller.networks.create({ name: "a", driver: "overlay" })).driverState.mtuBytes).toBe(1350);
+  expect((await controller.networks.create({ name: "a", driver: "overlay" })).driverState.mtuBytes).toBe(1308);
+  const plain = await controller.networks.create({ name: "plain", driver: "overlay", options: { encrypted: "false" } });
+  expect(plain.driverState.mtuBytes).toBe(1350);
   const options = { "com.docker.network.driver.mtu": "8000" };
   expect((await controller.networks.create({ name: "b", driver: "overlay", options })).driverState.mtuBytes).toBe(8000);
 });
@@ -146,9 +148,9 @@ it("follows this host's link with the MTU of networks and of sandboxes' interfac
       [...domains, ...ports].flatMap((one) => ("mtuBytes" in one ? [one.mtuBytes] : [])),
     );
   for (const [mtuBytes, inside] of [
-    [1400, 1350],
-    [9000, 8950],
-    [16000, 8950],
+    [1400, 1308],
+    [9000, 8908],
+    [16000, 8908],
   ] as const) {
     underlay.mtuBytes = mtuBytes;
     await controller.followMtu();
@@ -168,7 +170,7 @@ it("follows it everywhere else if one interface can't", async () => {
   };
   underlay.mtuBytes = 1400;
   await expect(controller.followMtu()).rejects.toThrow("the interface is gone");
-  expect(datapath.taps.map(({ mtuBytes }) => mtuBytes).sort()).toEqual([1350, 8950]);
+  expect(datapath.taps.map(({ mtuBytes }) => mtuBytes).sort()).toEqual([1308, 8908]);
 });
 
 it("keeps IPv6 where a link is too narrow for its packets", async () => {
@@ -181,7 +183,7 @@ it("keeps IPv6 where a link is too narrow for its packets", async () => {
   const declared = [...datapath.declared.values()];
   // An interface with less has no IPv6. TCP keeps to what the domain allows.
   expect(declared.flatMap(({ ports = [] }) => ports)).toEqual([expect.objectContaining({ kind: "tap", mtuBytes: 1280 })]);
-  expect(declared.flatMap(({ domains = [] }) => domains)).toEqual([expect.objectContaining({ mtuBytes: 1230 })]);
+  expect(declared.flatMap(({ domains = [] }) => domains)).toEqual([expect.objectContaining({ mtuBytes: 1188 })]);
 });
 
 it("takes the lasting address beside a temporary one, of the same interface and subnet", () => {

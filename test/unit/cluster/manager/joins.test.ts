@@ -40,27 +40,35 @@ it("encodes only the pages of hosts that have changed since the last join", asyn
   expect([keys.length, keys.includes("node/3"), keys.includes("node/900")]).toEqual([901, false, true]);
 });
 
-it("declares only the new host on the ingress network, and withdraws it when it is removed", async () => {
-  const cluster = await ControlledCluster.of(3);
-  const [{ controller, datapath, host }] = cluster.hosts as [(typeof cluster.hosts)[number]];
-  await cluster.finish(controller.networks.create({ name: "web", driver: "overlay" }));
-  const publish = [{ protocol: "tcp", hostAddress: null, hostPorts: { first: 80, last: 80 }, ports: { first: 80, last: 80 } }] as const;
-  await cluster.finish(controller.services.create({ name: "shop", networks: [{ network: "web" }], publish: [...publish] }));
-  await cluster.settle();
-  const gateways = (): string[] =>
-    [...datapath.declared].flatMap(([owner, { vteps = [] }]) => (owner.startsWith("gateway/") ? vteps.map(({ address }) => address) : []));
-  const others = cluster.hosts.slice(1).map((one) => one.host.address);
-  expect(gateways().sort()).toEqual(others);
+it.each(["false", "true"])(
+  "declares only the new host on ingress with encrypted=%s, and withdraws it when it is removed",
+  async (encrypted) => {
+    const cluster = await ControlledCluster.of(3);
+    const [{ controller, datapath, host }] = cluster.hosts as [(typeof cluster.hosts)[number]];
+    await cluster.finish(controller.networks.create({ name: "ingress", driver: "overlay", ingress: true, options: { encrypted } }));
+    await cluster.finish(controller.networks.create({ name: "web", driver: "overlay" }));
+    const publish = [{ protocol: "tcp", hostAddress: null, hostPorts: { first: 80, last: 80 }, ports: { first: 80, last: 80 } }] as const;
+    await cluster.finish(controller.services.create({ name: "shop", networks: [{ network: "web" }], publish: [...publish] }));
+    // On an encrypted ingress network, only hosts with members have keys for all others.
+    await cluster.finish(controller.sandboxes.create({ name: "member", service: "shop", networks: [{ network: "web" }] }));
+    await cluster.settle();
+    const gateways = (): string[] =>
+      [...datapath.declared].flatMap(([owner, { vteps = [] }]) =>
+        owner.startsWith("gateway/") ? vteps.map(({ address }) => address) : [],
+      );
+    const others = cluster.hosts.slice(1).map((one) => one.host.address);
+    expect(gateways().sort()).toEqual(others);
 
-  const before = new Map(datapath.declared);
-  const added = await cluster.joinWorker();
-  await cluster.settle();
-  expect(gateways().sort()).toEqual([...others, added.host.address]);
-  const changed = [...datapath.declared].filter(([owner, declaration]) => before.get(owner) !== declaration);
-  expect(changed.map(([owner]) => owner.split("/")[0])).toEqual(["gateway"]);
+    const before = new Map(datapath.declared);
+    const added = await cluster.joinWorker();
+    await cluster.settle();
+    expect(gateways().sort()).toEqual([...others, added.host.address]);
+    const changed = [...datapath.declared].filter(([owner, declaration]) => before.get(owner) !== declaration);
+    expect(changed.map(([owner]) => owner.split("/")[0])).toEqual(["gateway"]);
 
-  await cluster.finish(added.host.cluster!.leave(true));
-  await cluster.settle();
-  expect(host.cluster!.otherNodes()).toHaveLength(2);
-  expect(gateways().sort()).toEqual(others);
-});
+    await cluster.finish(added.host.cluster!.leave(true));
+    await cluster.settle();
+    expect(host.cluster!.otherNodes()).toHaveLength(2);
+    expect(gateways().sort()).toEqual(others);
+  },
+);

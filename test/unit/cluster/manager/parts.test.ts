@@ -16,7 +16,8 @@ beforeEach(async () => {
   cluster = await ControlledCluster.of(1);
   for (let n = 0; n < 3; n++) await cluster.joinWorker();
   [a, b, c, d] = cluster.hosts;
-  await cluster.finish(a!.controller.networks.create({ name: "shop", driver: "overlay", ipam: [{ subnet: "10.9.0.0/24" }] }));
+  const shop = { name: "shop", driver: "overlay", ipam: [{ subnet: "10.9.0.0/24" }], options: { encrypted: "false" } };
+  await cluster.finish(a!.controller.networks.create(shop));
   await cluster.finish(a!.controller.networks.create({ name: "safe", driver: "overlay", options: { encrypted: "" } }));
   await cluster.settle();
 });
