@@ -20,7 +20,18 @@ beforeAll(async () => {
   const env = (host: number) => ({ WEFT_NATIVE: path(ROOT, "test/support/failures/fatal-store.cjs"), WEFT_TEST_FATE: fateOf(host) });
   cluster = await clusterHosts(lab, 4, [], env);
   await join(cluster);
-  await cluster.daemons[MANAGER]!.must("network", "create", "-d", "overlay", "--subnet", "10.81.0.0/24", "calm");
+  // Each run of a change must make the same writes. On an encrypted network, only the first promotion would store keys, which then stay.
+  await cluster.daemons[MANAGER]!.must(
+    "network",
+    "create",
+    "-d",
+    "overlay",
+    "--opt",
+    "encrypted=false",
+    "--subnet",
+    "10.81.0.0/24",
+    "calm",
+  );
   for (const host of [2, 3]) await cluster.daemons[host]!.must("sandbox", "create", "--network", "calm", `calm${host}`);
 });
 afterAll(async () => {
