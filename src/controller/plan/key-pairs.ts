@@ -21,8 +21,11 @@ export function becomesEncrypted(context: Pick<PairContext, "cluster">, network:
   return isUpgraded(context) || (context.cluster?.networks() ?? []).some((row) => row.id === network.id && isEncrypted(row));
 }
 
-/** Reports whether no host of the cluster has the previous release. */
-export const isUpgraded = (context: Pick<PairContext, "cluster">): boolean => !allHosts(context).some(awaitsUpgrade);
+/** Reports whether this host knows the cluster's hosts, and none has the previous release. */
+export function isUpgraded(context: Pick<PairContext, "cluster">): boolean {
+  const hosts = allHosts(context);
+  return hosts.length > 0 && !hosts.some(awaitsUpgrade);
+}
 
 /** Includes those that are about to be encrypted on this host. */
 export const encryptedNetworks = (context: PairContext): NetworkRecord[] =>

@@ -59,5 +59,5 @@ export function encryptionVerdict(context: SwitchContext, cluster: ViewedCluster
   const links = hosts.flatMap(({ mtuBytes }) => mtuBytes ?? []);
   const driver = context.drivers.get(network.driver);
   if (!isOwnOverlay(network) && links.some((bytes) => driver.lacksRoomToEncrypt!(network, context.host, bytes))) return "mtu";
-  return hosts.length > 0 && awaitedHosts(context, cluster, network).length === 0 ? "encrypt" : null;
+  return awaitedHosts(context, cluster, network).length === 0 ? "encrypt" : null;
 }

@@ -13,15 +13,14 @@ const namesOf = (hosts: readonly NodeRow[]): string => someOf(hosts.map(({ name 
 /** Null while hosts have the previous release, which the status names already. */
 export function pendingEncryption(context: ViewContext, network: NetworkRecord): Diagnostic | null {
   const { cluster } = context;
-  const self = cluster?.node(cluster.self?.id ?? "");
-  if (cluster === undefined || self === undefined || !awaitsEncryption(network) || !isUpgraded(context)) return null;
+  if (cluster === undefined || !awaitsEncryption(network) || !isUpgraded(context)) return null;
   const pending = diagnostic("encryption-pending", network.name);
   const report = encryptionReport(context, cluster, network);
   if (report === "no-cipher")
     return pending`network ${network.name} isn't encrypted yet, because this host has no cipher (${context.host.cipher().reason}): ${remedy`change datapath.crypto`}`;
   if (report === "unanswered")
     return pending`network ${network.name} isn't encrypted yet, because the encrypted path to ${namesOf(unansweredHosts(context, cluster, network))} hasn't answered: ${remedy`start hosts that are down, and allow UDP port 4500 between the hosts`}`;
-  const awaited = report === "ready" ? awaitedHosts(context, cluster, network).filter(({ id }) => id !== self.id) : [];
+  const awaited = report === "ready" ? awaitedHosts(context, cluster, network).filter(({ id }) => id !== cluster.self?.id) : [];
   if (awaited.length === 0) return null;
   return pending`network ${network.name} isn't encrypted yet, because it waits for ${namesOf(awaited)}: ${remedy`see ${command("weft status")} there, or remove hosts that are gone for good with ${command("weft node rm --force NAME")}`}`;
 }

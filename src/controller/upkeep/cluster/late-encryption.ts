@@ -24,7 +24,7 @@ export class LateEncryption {
   follow(cluster: ClusterView): void {
     const context = this.#context;
     const waiting = [...context.state.networks.values()].filter(awaitsEncryption);
-    const canReport = waiting.length > 0 && cluster.node(cluster.self?.id ?? "") !== undefined && isUpgraded(context);
+    const canReport = waiting.length > 0 && isUpgraded(context);
     const reports = Object.fromEntries(canReport ? waiting.map((one) => [one.id, encryptionReport(context, cluster, one)]) : []);
     if (!isDeepStrictEqual(reports, this.reports)) {
       this.reports = reports;
