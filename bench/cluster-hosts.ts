@@ -87,7 +87,8 @@ async function enter(client: Member["client"]) {
   const [manager] = members;
   if (manager === undefined) {
     await client.call("cluster", "Init", {});
-    await client.call("network", "Create", { name: NETWORK, driver: "overlay", internal: true, ipam: [{ subnet: "10.221.0.0/16" }] });
+    const ipam = [{ subnet: "10.221.0.0/16" }];
+    await client.call("network", "Create", { name: NETWORK, driver: "overlay", internal: true, ipam, options: { encrypted: "false" } });
     return;
   }
   const { token } = await manager.client.call("cluster", "CreateToken", {});

@@ -53,6 +53,8 @@ async function usePlainNics(prefix: string) {
   for (const side of ["a", "b"]) await lab.run(prefix + side, ["ethtool", "-K", "underlay", ...features]);
 }
 
+const PLAIN = ["--opt", "encrypted=false"];
+
 /** Creates a cluster of two hosts. Returns a function that creates an overlay, with a client on the first host. */
 async function cluster(prefix: string, net: string) {
   const a = `${prefix}a`;
@@ -78,9 +80,9 @@ async function prepare(): Promise<Record<string, Subject | undefined>> {
   const [overlay, overlayOnPlainNics] = [await cluster("f", "10.230.0"), await cluster("g", "10.231.0")];
   const [routed, meshed] = [await routes.paths(), await mesh.paths()];
   const all = {
-    overlay: await overlay("open", "b", []),
+    overlay: await overlay("open", "b", PLAIN),
     "kernel: overlay": await kernelOverlay("h", "10.232.0", true),
-    "plain NIC": await overlayOnPlainNics("cloud", "b", []),
+    "plain NIC": await overlayOnPlainNics("cloud", "b", PLAIN),
     "kernel: plain NIC": await kernelOverlay("i", "10.233.0", true),
     "routed in VXLAN": routed[routes.WRAPPED],
     "kernel: routed in VXLAN": routed[routes.KERNEL_WRAPPED],

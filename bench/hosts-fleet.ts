@@ -1,5 +1,5 @@
-// A cluster of any number of daemons on one link, with ten overlays and 80 endpoints on each host. It lasts for one measurement, because
-// fifty daemons leave no room for a second cluster.
+// A cluster of any number of daemons on one link, with ten plain overlays and 80 endpoints on each host. It lasts for one measurement,
+// because fifty daemons leave no room for a second cluster.
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
@@ -74,9 +74,10 @@ export class Fleet {
     await client.call("cluster", "Join", { token: this.#token, managers: [this.manager.address] });
   }
 
-  /** Creates an internal overlay. */
-  async createNetwork(name: string, options: Record<string, string> = {}, subnet = `10.${100 + this.#subnets++}.0.0/16`): Promise<void> {
+  /** Creates an internal overlay, which is plain unless `more` says otherwise. */
+  async createNetwork(name: string, more: Record<string, string> = {}, subnet = `10.${100 + this.#subnets++}.0.0/16`): Promise<void> {
     const ipam = [{ subnet }];
+    const options = { encrypted: "false", ...more };
     await this.manager.client.call("network", "Create", { name, driver: "overlay", internal: true, ipam, options });
   }
 

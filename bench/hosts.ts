@@ -89,7 +89,10 @@ export async function measure(subject: string): Promise<Record<string, number>> 
   await take("nothing", TIMES_SMALL, async () => {}, { isNews: true });
   await take("network", TIMES, (n) => fleet.createNetwork(`more-${n}`));
 
-  // The first service isn't measured, because it also creates the network ingress.
+  // It is plain, so that hosts have no keys before "the first encrypted network".
+  const ingress = { name: "ingress", driver: "overlay", ingress: true, enableIpv6: true, options: { encrypted: "false" } };
+  await manager.client.call("network", "Create", ingress);
+  // The first service isn't measured, because it also starts the routing mesh.
   await createService(0);
   for (const n of [0, 1]) await fleet.createSandbox(fleet.worker(n), `first-${n}`, ["more-0"]);
   await meter.settle();

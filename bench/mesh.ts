@@ -52,7 +52,10 @@ async function prepare() {
     await ip(CLIENT, [`address add ${net}.2/24 dev ${host}`, `link set dev ${host} up`]);
   }
   const daemons = await startCluster("m", "10.222.0");
-  await weft("ma", ["network", "create", "-d", "overlay", "front"]);
+  // The kernel's VXLAN is plain too.
+  const plain = ["network", "create", "-d", "overlay", "--opt", "encrypted=false"];
+  await weft("ma", [...plain, "front"]);
+  await weft("ma", [...plain, "--ingress", "--ipv6", "ingress"]);
   // Each path has its own HTTP port, because the member's kernel remembers the client's ports at the others for a while.
   const ports = [IPERF_PORT, HTTP_PORT, DIRECT_PORT].flatMap((port) => ["-p", `${port}:${port}`]);
   await weft("ma", ["service", "create", "--network", "front", ...ports, "web"]);

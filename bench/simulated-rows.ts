@@ -105,7 +105,7 @@ const networkRow = (network: number, id: string): NetworkRecord => ({
   configFrom: null,
   ipamDriver: "default",
   ipamOptions: {},
-  options: {},
+  options: { encrypted: "false" },
   labels: {},
   driverState: { vnis: [FIRST_VNI + network], mtuBytes: 1450 },
   ipam: [{ subnet: `${addressIn(network, 0)}/${PREFIX_LENGTH}`, ipRange: null, gateway: addressIn(network, 1), auxAddresses: {} }],

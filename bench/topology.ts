@@ -282,8 +282,8 @@ async function weftHosts(prefix: string, net: string, encrypted: boolean, more: 
     ["b", 1],
   ]) {
     const host = `${prefix}${side}`;
-    const option = `com.docker.network.driver.overlay.vxlanid_list=${VNI}`;
-    await weft(host, ["network", "create", "-d", "overlay", "--subnet", "10.213.0.0/24", "-o", option, "bench"]);
+    const options = ["--opt", "encrypted=false", "-o", `com.docker.network.driver.overlay.vxlanid_list=${VNI}`];
+    await weft(host, ["network", "create", "-d", "overlay", "--subnet", "10.213.0.0/24", ...options, "bench"]);
     await weft(host, ["peer", "add", ...(encrypted ? ["--key-file", keyFile] : []), `${net}.${other}`]);
     await namespace(`${host}1`);
     const attach = `bench,ip=10.213.0.${side === "a" ? 11 : 12}`;

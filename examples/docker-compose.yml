@@ -2,7 +2,7 @@
 # first `docker compose up`, create the shared network. Skip the first command if this host is already a cluster's manager:
 #
 #   weft cluster init
-#   weft network create -d overlay --opt encrypted --docker shop
+#   weft network create -d overlay --docker shop
 #   weft service create --network shop -p 8000:80 web
 version: "3.7"
 

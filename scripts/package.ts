@@ -126,8 +126,8 @@ Suggests: bash-completion, passt
 Weft-Store-Format: ${format}
 Description: ${description.split(":")[0]}
  Weft provides Docker-style networks for containers, virtual machines and plain
- programs: bridge networks, published ports, DNS, load balancing, and overlays
- across hosts with optional encryption.
+ programs: bridge networks, published ports, DNS, load balancing, and encrypted
+ overlays across hosts.
  .
  The kernel needs TUN/TAP and nftables. The fast path also needs Linux 5.10 or
  newer with veth and tc BPF.

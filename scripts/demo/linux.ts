@@ -21,7 +21,7 @@ async function makeCluster() {
 
 async function makeNetwork() {
   heading("One encrypted network for all of them, and a server on host b");
-  await weft(A, "network", "create", "-d", "overlay", "--ipv6", "--opt", "encrypted", NETWORK);
+  await weft(A, "network", "create", "-d", "overlay", "--ipv6", NETWORK);
   const server = ["python3", "-m", "http.server", "--bind", "::", "--directory", "/usr/share/doc", "80"];
   await weft(B, "run", "-d", "--name", "db", "--network", NETWORK, "--", ...server);
   await ask(B, "sandbox", "exec", "db", "--", "sh", "-c", "until curl -s -o /dev/null http://localhost/; do sleep 0.1; done");

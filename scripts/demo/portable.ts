@@ -211,7 +211,7 @@ export async function runPortableDemo({ map }: { map?: boolean }): Promise<void>
     await Promise.all(HOSTS.map(serves));
     await formCluster(HOSTS, "127.0.0.1");
     heading("One encrypted network for all of them, and a machine on host b");
-    await weft(A, "network", "create", "-d", "overlay", "--opt", "encrypted", NETWORK);
+    await weft(A, "network", "create", "-d", "overlay", NETWORK);
     await boot(B, "db");
     const client = await boot(C, "client");
     const db = await showPing(client);

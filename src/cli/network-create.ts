@@ -146,7 +146,7 @@ export function registerCreate(parent: Command, host: CliRun): void {
       "weft network create --ipv6 --subnet fd00:1::/64 --internal lab    # IPv4 and IPv6, without access to the outside",
       "weft network create -d overlay prod                               # across hosts, encrypted",
       "weft network create -d overlay --opt encrypted=false bulk         # the same, in plain VXLAN",
-      "weft network create -d overlay --docker shop                       # across hosts, and for Docker's containers",
+      "weft network create -d overlay --docker shop                      # across hosts, and for Docker's containers",
       "weft network create -d routed --subnet 10.244.0.0/16 pods          # across hosts; each host gets its own 10.244.N.0/24",
       "weft network create -d routed --encapsulate never --subnet 10.245.0.0/16 plain    # the same, without VXLAN",
       "weft network create -d macvlan -o parent=eth0 -o weft.dhcp=true lan    # addresses from the LAN's DHCP server",

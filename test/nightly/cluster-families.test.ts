@@ -37,9 +37,8 @@ it("reach each other, also if both have both families and name another one first
   await joined(four, "--token", token, "10.79.0.1");
   await joined(turned, "--token", token, "--advertise-address", "fd79::4", "10.79.0.1");
   const daemons = [manager, six, four, turned];
-  for (const flags of [[], ["--opt", "encrypted"]]) {
-    const network = flags.length === 0 ? "plain" : "secret";
-    await manager.must("network", "create", "-d", "overlay", ...flags, network);
+  for (const network of ["plain", "secret"]) {
+    await manager.must("network", "create", "-d", "overlay", "--opt", `encrypted=${network === "secret"}`, network);
     for (const [n, daemon] of daemons.entries()) await daemon.must("sandbox", "create", "--network", network, `${network}${n}`);
     for (const [from, to] of [
       ...[0, 1, 2].map((n) => [n, 3]),
@@ -49,7 +48,7 @@ it("reach each other, also if both have both families and name another one first
         [n, 0],
       ]),
       // By the manager, which has both families.
-      ...(flags.length === 0
+      ...(network === "plain"
         ? []
         : [
             [1, 2],
@@ -80,11 +79,14 @@ it("say what is missing if they have no family in common", async () => {
   );
 });
 
-it("keep IPv6 with a host whose link is too narrow for an overlay's packets", async () => {
-  const [wide, narrow] = await Promise.all([start(8, BOTH(8)), start(9, BOTH(9), [], 1280)]);
-  const token = await wide.must("cluster", "init", "-q", "--advertise-address", "10.79.0.8");
-  await joined(narrow, "--token", token, "10.79.0.8");
-  await wide.must("network", "create", "-d", "overlay", "--ipv6", "six");
+it.each([
+  ["encrypted=false", 8, 9],
+  ["encrypted=true", 13, 14],
+])("keep IPv6 with a host whose link is too narrow for the packets of an overlay with %s", async (option, first, second) => {
+  const [wide, narrow] = await Promise.all([start(first, BOTH(first)), start(second, BOTH(second), [], 1280)]);
+  const token = await wide.must("cluster", "init", "-q", "--advertise-address", `10.79.0.${first}`);
+  await joined(narrow, "--token", token, `10.79.0.${first}`);
+  await wide.must("network", "create", "-d", "overlay", "--opt", option, "--ipv6", "six");
   const serve = ["python3", "-m", "http.server", "--bind", "::", "--directory", "/usr/share/common-licenses", "80"];
   await wide.must("run", "-d", "--name", "wide", "--network", "six", "--", ...serve);
   await narrow.must("run", "-d", "--name", "narrow", "--network", "six", "--", ...serve);

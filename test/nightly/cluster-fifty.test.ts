@@ -52,7 +52,7 @@ beforeAll(async () => {
   for (const [n, { prefix, index }] of USED.entries())
     await lab.wire([cluster.hosts[index]!, `lan${n}`, `${prefix}.1/24`], [lans, `lan${n}`]);
   await startAndJoin(cluster);
-  await manager.must("network", "create", "-d", "overlay", "plain");
+  await manager.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain");
   await manager.must("network", "create", "-d", "overlay", "--opt", "encrypted", "secret");
   await allFollow();
   for (const network of NETWORKS) await inLanes(FIRST_HOSTS[network], (index) => create(index, network));

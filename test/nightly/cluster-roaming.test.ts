@@ -49,7 +49,7 @@ beforeAll(async () => {
   cluster = await joined(lab, 2);
   [a, b] = cluster.daemons as [Daemon, Daemon];
   await a.must("network", "create", "-d", "overlay", "--opt", "encrypted", "safe");
-  await a.must("network", "create", "-d", "overlay", "plain");
+  await a.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain");
   laptop = await Laptop.on(lab, cluster, "laptop", addressOf(20));
   daemon = await Daemon.start(lab, laptop.host, { nodeName: "laptop" });
 });

@@ -169,7 +169,8 @@ describe("in a cluster", () => {
     await b.must("cluster", "join", "--token", await a.must("cluster", "token", "worker", "-q"), A);
     expect((await doors.opened(B, WIKI, "--cacert", root)).member).toBe("web-1");
     expect((await doors.visit("fd79::2", SHOP)).headers["x-forwarded-for"]).toBe("fd79::100");
-    expect([doors.orders, (await a.json("status")).Warnings]).toEqual([orders, [expect.stringContaining("between hosts unencrypted")]]);
+    expect(doors.orders).toBe(orders);
+    await expect.poll(async () => (await a.json("status")).Warnings, { timeout: 60_000 }).toEqual([]);
   });
 
   it("both hosts say why a domain fails whose member is on one of them", async () => {

@@ -58,7 +58,8 @@ describe.each([
       }),
     );
     await a!.must("cluster", "init");
-    await a!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "-o", "com.docker.network.driver.mtu=1450", "lab");
+    const options = ["--opt", "encrypted=false", "-o", "com.docker.network.driver.mtu=1450"];
+    await a!.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", ...options, "lab");
     await b!.must("cluster", "join", "--token", (await a!.must("cluster", "token", "worker", "-q")).trim(), "10.9.0.1");
     await a!.must("sandbox", "create", "--network", "lab,ip=10.84.0.11", "client");
     await eventually("the other host knows the network", async () => (await b!.cli(["network", "inspect", "lab"])).code === 0);

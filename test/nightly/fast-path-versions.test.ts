@@ -35,7 +35,7 @@ beforeAll(async () => {
   const [a, b] = daemons as [Daemon, Daemon];
   await init(a);
   await b.must("cluster", "join", "--token", (await a.must("cluster", "token", "worker", "-q")).trim(), addressOf(0));
-  await a.must("network", "create", "-d", "overlay", "--subnet", `${NETWORKS.plain}.0/24`, "plain");
+  await a.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--subnet", `${NETWORKS.plain}.0/24`, "plain");
   await a.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", `${NETWORKS.secret}.0/24`, "secret");
   for (const [i, daemon] of daemons.entries()) {
     await eventually("the host knows the networks", async () => (await daemon.cli(["network", "inspect", "plain", "secret"])).code === 0);

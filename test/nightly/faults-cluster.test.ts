@@ -45,7 +45,7 @@ const meets = (one: Box, other: Box): Promise<unknown> =>
   eventually("they reach each other", async () => (await reaches(one, other)).every(Boolean));
 
 test.each([
-  ["overlay", ["-d", "overlay", "--subnet", "10.89.0.0/24", "--ipv6", "--subnet", "fd89::/64"]],
+  ["overlay", ["-d", "overlay", "--opt", "encrypted=false", "--subnet", "10.89.0.0/24", "--ipv6", "--subnet", "fd89::/64"]],
   ["encrypted", ["-d", "overlay", "--opt", "encrypted", "--subnet", "10.90.0.0/24", "--ipv6", "--subnet", "fd90::/64"]],
   ["routed", ["-d", "routed", "--subnet", "10.92.0.0/16", "--ipv6", "--subnet", "fd92::/56"]],
   ["wrapped", ["-d", "routed", "--encapsulate", "always", "--subnet", "10.93.0.0/16", "--ipv6", "--subnet", "fd93::/56"]],

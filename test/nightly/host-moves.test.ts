@@ -1,4 +1,5 @@
-// Hosts of a cluster whose address and name change while their daemons run, as by DHCP and cloud-init.
+// Hosts of a cluster whose address and name change while their daemons run, as by DHCP and cloud-init. Their overlay is plain,
+// and cluster-moves.test.ts has an encrypted one.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Daemon, eventually } from "../support/daemon.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -15,7 +16,7 @@ beforeAll(async () => {
   await join(cluster);
   const [manager, worker] = cluster.daemons as [Daemon, Daemon];
   a = manager;
-  await a.must("network", "create", "-d", "overlay", "--subnet", "10.80.0.0/24", "shop");
+  await a.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--subnet", "10.80.0.0/24", "shop");
   await a.must("sandbox", "create", "--network", "shop,ip=10.80.0.10", "one");
   await worker.must("sandbox", "create", "--network", "shop,ip=10.80.0.20", "two");
   one = await a.enter("one");

@@ -16,7 +16,7 @@ const FAMILIES = [
 const sandboxes = new Map<string, Host>();
 const cluster = clusterForFile(2, async ({ lab, daemons }) => {
   for (const [at, name] of NETWORKS.entries()) {
-    const options = name === "secret" ? ["--opt", "encrypted"] : [];
+    const options = ["--opt", `encrypted=${name === "secret"}`];
     await daemons[0]!.must("network", "create", "-d", "overlay", "--ipv6", "--subnet", `10.9${at}.0.0/24`, ...options, name);
     await eventually("both have the network", async () => (await daemons[1]!.cli(["network", "inspect", name])).code === 0);
     for (const [host, daemon] of daemons.entries()) {

@@ -70,7 +70,7 @@ test("the kernel forwards known flows, between its sandboxes and to another host
   await guest.run(`mkdir -p /run/weft; ${daemon} >/run/log 2>&1 &`);
   const newer = await Daemon.start(lab, host, { nodeName: "new" });
   await newer.must("cluster", "init", "--advertise-address", "10.97.0.1");
-  await newer.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "lab");
+  await newer.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "--subnet", "10.84.0.0/24", "lab");
   await newer.must("sandbox", "create", "--network", "lab,ip=10.84.0.13", "far");
   const far = await newer.enter("far");
   await servers(lab, far);

@@ -62,7 +62,7 @@ beforeAll(async () => {
   await echo(lab, outside, 7000);
   for (const [index, name] of NETWORKS.entries()) {
     const subnets = ["--subnet", `10.${80 + index}.0.0/24`, "--subnet", `fd${80 + index}::/64`];
-    await createNetwork(name, ...subnets, ...(name === "secret" ? ["--opt", "encrypted"] : []));
+    await createNetwork(name, ...subnets, "--opt", `encrypted=${name === "secret"}`);
   }
   for (const [at, daemon] of cluster.daemons.entries()) {
     for (const [index, name] of NETWORKS.entries()) {

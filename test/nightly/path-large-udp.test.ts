@@ -61,7 +61,7 @@ const server = (): Promise<Machine> => clouds.server("worker", "203.0.113.72");
 const ENCRYPTED = ["--opt", "encrypted"];
 
 it.each([
-  ["VXLAN", server, [], "udp length > 1400 drop"],
+  ["VXLAN", server, ["--opt", "encrypted=false"], "udp length > 1400 drop"],
   ["ESP alone, and pings too", server, ENCRYPTED, "udp dport 4500 udp length > 1300 drop; ip protocol icmp drop"],
   ["ESP from another cloud", () => clouds.machine("gcp", "worker", 5, { public: "198.51.100.137" }), ENCRYPTED, "udp length > 1300 drop"],
   ["ESP from behind a NAT", () => clouds.machine("home", "worker", 10), ENCRYPTED, "udp length > 1300 drop"],

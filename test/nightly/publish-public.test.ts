@@ -9,6 +9,7 @@ import { type Daemon, eventually } from "../support/daemon.ts";
 import { domainRow } from "../support/domains/door-hosts.ts";
 import { type Host, Lab } from "../support/hosts.ts";
 import { unpackPartner } from "../support/packages/partners.ts";
+import { diagnosed } from "../support/status.ts";
 import { CLUSTER_PORTS, Clouds, type Machine } from "../support/topologies/clouds.ts";
 import { askBriefly, echo } from "../support/topologies/routed-host.ts";
 import { fieldsOf } from "../support/traffic/link-capture.ts";
@@ -110,22 +111,22 @@ it("tells the public address for a domain that leads elsewhere", async () => {
   );
 });
 
-it("warns of an older plain network between routable addresses, and encrypts new ones and ingress there", async () => {
+it("encrypts older overlays, new ones and ingress between routable addresses, unless they have encrypted=false", async () => {
   // These addresses have to count as routable. Only the lab's own internet has them.
   const [one, two] = [await clouds.server("one", "100.0.0.1"), await clouds.server("two", "100.0.0.2")];
-  // An overlay that the host had for static peers stays plain.
+  const optionsOf = async (network: string) => (await one.daemon.json("network", "inspect", network))[0].Options;
+  // As for static peers, the host has an overlay before it has a cluster.
   await one.daemon.sigterm();
   await one.daemon.start(["--underlay-address", one.address]);
   await one.daemon.must("network", "create", "-d", "overlay", "front");
+  expect(await optionsOf("front")).not.toHaveProperty("encrypted");
   await one.daemon.must("cluster", "init");
   await joinAt(two, one, one.address);
-  const warning = "network front isn't encrypted, and reaches two over public addresses";
   expect((await one.daemon.cli(["network", "create", "-d", "overlay", "new"])).stderr).toBe("");
-  expect((await one.daemon.json("network", "inspect", "new"))[0].Options).toHaveProperty("encrypted");
   expect((await one.daemon.cli(["network", "create", "-d", "overlay", "--opt", "encrypted=false", "chosen"])).stderr).toBe("");
   await one.daemon.must("service", "create", "--network", "chosen", "-p", "8000:80", "web");
-  expect((await one.daemon.json("network", "inspect", "ingress"))[0].Options).toHaveProperty("encrypted");
-  expect((await one.daemon.must("status")).match(/network \S+ isn't encrypted, and reaches two over public addresses/g)).toEqual([warning]);
+  for (const network of ["front", "new", "ingress"]) expect(await optionsOf(network), network).toHaveProperty("encrypted", "");
+  expect(await diagnosed(one.daemon, "network-unencrypted")).toEqual([]);
   await serve(one.daemon, "web-1", "--service", "web");
   await answers(two.address, 8000, "web-1");
 });

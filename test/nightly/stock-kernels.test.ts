@@ -62,7 +62,9 @@ describe.each(MACHINES)("$suite with $nic", ({ system, suite, version, nic }) =>
     await lab.wire([guest.host, "out0", "10.96.0.1/24"], [outside, "eth0", "10.96.0.2/24"], 1500);
     await started;
     await formCluster("10.97.0.1", other, guest);
-    await other.must("network", "create", "-d", "overlay", "--subnet", "10.84.0.0/24", "--ipv6", "--subnet", "fd84::/64", "plain");
+    const plain = ["-d", "overlay", "--opt", "encrypted=false", "--ipv6"];
+    await other.must("network", "create", ...plain, "--subnet", "10.84.0.0/24", "--subnet", "fd84::/64", "plain");
+    await other.must("network", "create", ...plain, "--ingress", "ingress");
     await other.must("network", "create", "-d", "overlay", "--opt", "encrypted", "--subnet", "10.85.0.0/24", "secret");
     await other.must("service", "create", "--network", "plain", "-p", `6001:${UPLOADS}`, "-p", `6002:${DOWNLOADS}`, "far-files");
     await other.must("service", "create", "--network", "plain", "-p", `7001:${UPLOADS}`, "-p", `7002:${DOWNLOADS}`, "near-files");

@@ -74,7 +74,7 @@ it("a file crosses intact while UDP goes and returns, the keys rotate, and the r
 
 describe("between servers", () => {
   it("with UDP 4500 closed, the warning says that traffic is slower, and a plain network stays off TCP", { timeout: SLOW_MS }, async () => {
-    await a.must("network", "create", "-d", "overlay", "plain");
+    await a.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain");
     for (const [daemon, name] of [
       [b, "plain-b"],
       [c, "plain-c"],

@@ -20,16 +20,21 @@ vi.setConfig({ testTimeout: 400_000, hookTimeout: 900_000 });
 
 export const SOON = { timeout: 90_000, interval: 500 };
 const [SHOP, LIVE] = ["shop.example.com", "live.example.com"];
+/** Overlays and their flags. `older` is plain until the last upgrade encrypts it. */
+const OVERLAYS = { plain: "--opt encrypted=false", secret: "--opt encrypted", older: "" };
+const OVERLAY_NAMES = Object.keys(OVERLAYS);
 
 const project = (name: string, subnet: string, labels = ""): string => `services:
   web: { image: nginx, restart: unless-stopped, ports: ["8080:80", "8007:7"], labels: { ${labels} } }
   db: { image: "postgres:17", restart: unless-stopped }
   plain: { image: nginx, container_name: ${name}-plain, networks: [plain] }
   secret: { image: nginx, container_name: ${name}-secret, networks: [secret] }
+  older: { image: nginx, container_name: ${name}-older, networks: [older] }
 networks:
   default: { driver: weft, ipam: { config: [{ subnet: ${subnet} }] } }
   plain: { external: true }
   secret: { external: true }
+  older: { external: true }
 `;
 
 const lab = new Lab();
@@ -50,7 +55,7 @@ async function holderIn(machine: StockMachine, container: string): Promise<Backg
   return await held.holder(new Host(machine.system.root + path.replace(/^\/var/, "")));
 }
 
-/** New connections: to the domain and to `ports:` on both hosts, within each project, and over both overlays. */
+/** New connections: to the domain and to `ports:` on both hosts, within each project, and over all overlays. */
 async function expectProjects(): Promise<void> {
   const get = async (machine: StockMachine, container: string, url: string): Promise<string> =>
     (await machine.type(`docker exec ${container} wget -qO- -T 2 ${url}`)).output;
@@ -59,7 +64,7 @@ async function expectProjects(): Promise<void> {
     await expect.poll(() => lan.visit(`http://${machine.address}:8080/`), SOON).toBe("hello 200");
     await expect.poll(() => get(machine, `${own}-web-1`, "http://db:5432/"), SOON).toBe("hello");
     await expect.poll(() => get(machine, `${own}-web-1`, `http://${INTERNET}:8000/page`), SOON).toBe("hello");
-    for (const overlay of ["plain", "secret"])
+    for (const overlay of OVERLAY_NAMES)
       await expect.poll(() => get(machine, `${own}-${overlay}`, `http://${other}-${overlay}/`), SOON).toBe("hello");
   }
   await expectMore();
@@ -83,13 +88,11 @@ export function upgradeJourney(more: More): void {
     await lan.point(SHOP, a.address);
     await lan.point(LIVE, b.address);
     await b.must(`sudo ${/weft cluster join .*/.exec(await a.must("sudo weft cluster init"))![0]}`);
-    await a.must(
-      "sudo weft network create -d overlay --docker plain && sudo weft network create -d overlay --opt encrypted --docker secret",
-    );
+    for (const [name, flags] of Object.entries(OVERLAYS)) await a.must(`sudo weft network create -d overlay ${flags} --docker ${name}`);
     for (const machine of [a, b])
       await eventually(
         "Docker has the overlays",
-        async () => (await machine.type("docker network inspect plain secret")).code === 0,
+        async () => (await machine.type(`docker network inspect ${OVERLAY_NAMES.join(" ")}`)).code === 0,
         SOON.timeout,
       );
     await a.write("shop/compose.yaml", project("shop", "172.30.1.0/24", `weft.domain: "${SHOP} ${LIVE},port=8000"`));
@@ -104,7 +107,7 @@ export function upgradeJourney(more: More): void {
     const programs = new Map<string, Background>();
     const sides = [[a, "shop", b, "blog"] as const, [b, "blog", a, "shop"] as const];
     for (const [machine, own] of sides)
-      for (const name of ["web-1", "db-1", "plain", "secret"]) programs.set(`${own}-${name}`, await holderIn(machine, `${own}-${name}`));
+      for (const name of ["web-1", "db-1", ...OVERLAY_NAMES]) programs.set(`${own}-${name}`, await holderIn(machine, `${own}-${name}`));
     await expectProjects();
     for (const [machine, own, far, other] of sides) {
       held.hold(visitor, `${own}-ports`, `tcp ${machine.address} 8007`);
@@ -112,7 +115,7 @@ export function upgradeJourney(more: More): void {
         held.hold(visitor, `${kind}-at-${machine.address}`, `${kind} ${machine.address} ${LIVE}`);
       held.hold(programs.get(`${own}-web-1`)!, `${own}-outbound`, `tcp ${INTERNET} 7`);
       held.hold(programs.get(`${own}-web-1`)!, `${own}-db`, `tcp ${await addressOf(machine, `${own}-db-1`)} 7`);
-      for (const overlay of ["plain", "secret"])
+      for (const overlay of OVERLAY_NAMES)
         held.hold(programs.get(`${own}-${overlay}`)!, `${own}-${overlay}`, `tcp ${await addressOf(far, `${other}-${overlay}`)} 7`);
     }
     await held.expectAlive();
@@ -163,6 +166,8 @@ export function upgradeJourney(more: More): void {
     await a.must("sudo apt update && sudo apt upgrade --yes");
     await expectCurrent(a);
     await expectVersions(VERSION, VERSION);
+    for (const machine of [a, b])
+      await expect.poll(() => machine.must("sudo weft network inspect -f '{{json .Options}}' older"), SOON).toContain('"encrypted":""');
     await expectProjects();
     await held.expectAlive();
   });

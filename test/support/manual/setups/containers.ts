@@ -14,7 +14,7 @@ import type { Action, Setups } from "./setup.ts";
 const SWARM = `
 $ echo '{ "cluster.port": 7956, "vxlanPort": 4790 }' > /etc/weft/weft.json; systemctl restart weft; systemctl restart docker
 $ weft cluster init
-$ weft network create -d overlay --opt encrypted shop
+$ weft network create -d overlay shop
 $ docker swarm init --advertise-addr 192.0.2.1
 `;
 

@@ -25,6 +25,13 @@ export const OF_SERVICES: readonly Reason[] = [
     reason: "Until then, it uses no subnet and no VNI. Docker creates it with the swarm.",
   },
   {
+    id: "encrypted-by-default",
+    area: /^services$/,
+    aspect: /Options\.encrypted$/,
+    title: "A cluster's overlays are encrypted unless they have `encrypted=false`",
+    reason: "A host on the internet may join later.",
+  },
+  {
     id: "encrypted-mtu",
     area: /^services$/,
     aspect: /driver\.mtu$/,
