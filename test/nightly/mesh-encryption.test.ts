@@ -3,7 +3,7 @@
 
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from "vitest";
 import { bracketed } from "../../src/net/text.ts";
-import { Daemon, eventually, WEFT } from "../support/daemon.ts";
+import { Daemon, type DaemonOptions, eventually, WEFT } from "../support/daemon.ts";
 import { DoorHosts, serving, startMember } from "../support/domains/door-hosts.ts";
 import { CURL } from "../support/domains/one-door.ts";
 import { type Host, Lab } from "../support/hosts.ts";
@@ -31,11 +31,11 @@ beforeEach(() => {
 afterEach(() => lab.dispose());
 
 /** Starts the previous release on a new host. */
-async function released(link: Host, index: number, env: Readonly<Record<string, string>> = {}): Promise<Daemon> {
+async function released(link: Host, index: number, options: DaemonOptions = {}): Promise<Daemon> {
   const host = await hostOnLink(lab, link, index, `h${index}`);
   return await Daemon.start(lab, host, {
     nodeName: `h${index}`,
-    env,
+    ...options,
     get weft() {
       return upgraded.has(host) ? WEFT : previous;
     },
@@ -125,7 +125,10 @@ it("keeps front doors open through the upgrade, and lets a host behind a NAT pas
   // Its own host only lends its Caddy.
   const doors = await DoorHosts.start(lab, 1);
   const { link } = doors.cluster;
-  const [a, b] = [await released(link, 1, { PATH: `${doors.pathOf(0)}:${process.env.PATH}` }), await released(link, 2)];
+  // The laptop's visitor is a program on the laptop itself, which private domains only admit with this setting.
+  const args = ["--set", 'door.private=["local","127.0.0.1"]'];
+  const env = { PATH: `${doors.pathOf(0)}:${process.env.PATH}` };
+  const [a, b] = [await released(link, 1, { args, env }), await released(link, 2)];
   await a.must("cluster", "init", "--advertise-address", addressOf(1));
   await b.must("cluster", "join", "--token", await a.must("cluster", "token", "worker", "-q"), addressOf(1));
   // Otherwise, the third network would get the laptop's subnet.
