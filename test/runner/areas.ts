@@ -9,7 +9,7 @@ export const AREAS: Readonly<Record<string, RegExp>> = {
   dns: /dns|-names$/,
   docker: /docker|^projects-|^(compose|lan-containers|oracle)$/,
   domains: /domains|^door-/,
-  encryption: /^(encrypted|esp)-|^keys$/,
+  encryption: /^(encrypted|esp)-|^(keys|late-encryption|public-plain)$/,
   faults: /^fault/,
   host: /^(crowd|host-|networkd|nftables-|priority|program-streams|scale|state-moved|vpn-routes)|\bcrash\b/,
   kubernetes: /^kubernetes-|^upstream-policies$/,

@@ -5,7 +5,7 @@ import { KeyMaterial } from "../../src/datapath/key-material.ts";
 import type { PeerSecret } from "../../src/keys/key-service.ts";
 import { parsePortSpec } from "../../src/net/port-spec.ts";
 import { DOOR_LABELS } from "../../src/records/doors.ts";
-import { sentences } from "../support/diagnostics.ts";
+import { expectRemedy, sentences } from "../support/diagnostics.ts";
 import { random } from "../support/random.ts";
 import { type ControlledHost, startControlled } from "../support/sim/cluster-controllers.ts";
 import { SimHost, World } from "../support/sim/cluster-world.ts";
@@ -71,7 +71,8 @@ const encryptedOn = (name: string): number[] =>
     return datapath.all("domains").some(({ id, encrypted }) => id === network.id && encrypted) ? number : [];
   });
 
-const warnings = (number: number, name: string): string[] => sentences(at(number).controller.networks.inspect(name).warnings);
+const diagnostics = (number: number, name: string) => at(number).controller.networks.inspect(name).warnings;
+const warnings = (number: number, name: string): string[] => sentences(diagnostics(number, name));
 const optionOf = (name: string): string | undefined => at(WORKER).controller.networks.inspect(name).network.options.encrypted;
 const secret = (): PeerSecret => ({
   kind: "seed",
@@ -100,7 +101,11 @@ describe("an overlay without the option", () => {
     await hears(MANAGER);
     expect(encryptedOn("shop")).toEqual([]);
     expect(warnings(MANAGER, "shop")).toEqual([expect.stringContaining("it waits for host2")]);
-    await hears(WORKER);
+    await expectRemedy(
+      "encryption-pending",
+      () => diagnostics(WORKER, "shop"),
+      () => hears(WORKER),
+    );
     expect(encryptedOn("shop")).toEqual(ALL);
     for (const number of ALL) expect(warnings(number, "shop")).toEqual([]);
     for (const node of at(MANAGER).host.cluster!.otherNodes()) expect(node).not.toHaveProperty("encryptionReports");
@@ -165,14 +170,27 @@ describe("what stays plain", () => {
     await expect(run(at(IDLE).controller.peers.add("100.0.0.2", 0, "shop"))).rejects.toThrow("over the public address 100.0.0.2");
   });
 
+  it("one that reached a public peer before keeps doing so, with a warning", async () => {
+    await run(at(WORKER).controller.peers.add("100.0.0.2", 0, "shop"));
+    await upgrade(...ALL);
+    expect(at(WORKER).datapath.all("vteps")).toContainEqual(expect.objectContaining({ address: "100.0.0.2" }));
+    expect(warnings(WORKER, "shop")).toEqual([expect.stringContaining("reaches 100.0.0.2 over public addresses")]);
+  });
+
   it("one with a peer that has keys warns of them, until the peer is removed and added again", async () => {
     await run(at(WORKER).controller.peers.add(PEER, 0, "shop", secret()));
     await upgrade(...ALL);
     await hears(...ALL);
     expect(optionOf("shop")).toBeUndefined();
     expect(warnings(WORKER, "shop")).toEqual([expect.stringMatching(`doesn't use the keys of peer ${PEER}. .* remove its peers`)]);
-    await run(at(WORKER).controller.peers.remove(PEER, "shop"));
-    await run(at(WORKER).controller.peers.add(PEER, 0, "shop", secret()));
+    await expectRemedy(
+      "network-unencrypted",
+      () => diagnostics(WORKER, "shop"),
+      async () => {
+        await run(at(WORKER).controller.peers.remove(PEER, "shop"));
+        await run(at(WORKER).controller.peers.add(PEER, 0, "shop", secret()));
+      },
+    );
     expect(encryptedOn("shop")).toEqual(ALL);
     expect(warnings(WORKER, "shop")).toEqual([]);
   });

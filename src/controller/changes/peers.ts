@@ -9,6 +9,7 @@ import { isUndecided } from "../../records/encryption.ts";
 import type { NetworkRecord, PeerRecord } from "../../records/records.ts";
 import { peerKey } from "../../store/keys.ts";
 import { auditOverlaps } from "../apply/overlaps.ts";
+import { forgetKeys } from "../apply/peer-keys.ts";
 import { settle } from "../apply/settle.ts";
 import { networksToEncrypt, refuseKeysOnPlain } from "../checks/plain-traffic.ts";
 import { checkPeerKeys, hasKeys } from "../plan/peers.ts";
@@ -133,18 +134,4 @@ function findPeerNetwork(context: Pick<Context, "state" | "drivers">, reference:
 /** Applies a change of peers. `network` null: it concerns all networks. */
 async function applyPeers(context: Context, network: NetworkRecord | null): Promise<void> {
   await settle(context, network === null ? [...context.state.networks.keys()] : [network.id]);
-}
-
-/**
- * Deletes the secrets of addresses that have no peer record and don't belong to the cluster. `removed`: addresses whose record was just
- * deleted. They are passed in because the key service doesn't list secrets that it can't read.
- */
-export async function forgetKeys({ keys, state }: Pick<Context, "keys" | "state">, removed: readonly string[] = []): Promise<void> {
-  const known = new Set([
-    ...[...state.peers.values()].map(({ address }) => address),
-    ...state.clusterPeers.keys(),
-    ...state.setAside.of("peer").map(({ name: address }) => address),
-  ]);
-  const keyed = keys?.peers().map(({ address }) => address) ?? [];
-  for (const address of new Set([...keyed, ...removed])) if (!known.has(address)) await keys?.removePeer(address);
 }

@@ -12,6 +12,7 @@ import { networkKey, peerKey } from "../../../store/keys.ts";
 import { applyNetwork } from "../../apply/networks.ts";
 import { withdrawRemote } from "../../apply/other-hosts.ts";
 import { forgetOverlaps } from "../../apply/overlaps.ts";
+import { forgetKeys } from "../../apply/peer-keys.ts";
 import { settle, settleRest } from "../../apply/settle.ts";
 import { refuseUsedConfiguration } from "../../checks/network-request.ts";
 import { brokenWarning } from "../../plan/broken-interfaces.ts";
@@ -28,7 +29,6 @@ import { changeReservations, reservationKey, reservationsOn } from "../../state/
 import { unaskedHostsOf } from "../../state/unasked-hosts.ts";
 import { isDoorInUse } from "../../views/doors.ts";
 import { addressSpaceOf, findNetwork, heldNetwork, listNetworks } from "../../views/networks.ts";
-import { forgetKeys } from "../peers.ts";
 import { letNetworkGo } from "./kept-claims.ts";
 
 /** Removes a network that a user names, unless it is predefined. `vacate` first removes what goes with the network. */

@@ -16,7 +16,7 @@ import { createNetwork } from "../networks/create.ts";
 import { encryptNetwork } from "../networks/encrypt.ts";
 import { takeNetwork } from "../networks/take.ts";
 
-/** Returns the cluster's ingress network, and creates it if it is missing. `mustEncrypt`: for a service whose own networks are encrypted. */
+/** Returns the cluster's ingress network, and creates it if it is missing. `mustEncrypt`: for a service on an encrypted network. */
 export async function ensureIngress(context: Context, mustEncrypt: boolean): Promise<NetworkRecord> {
   const network = await findOrCreate(context);
   if (isOwnOverlay(network) && !isEncrypted(network) && (mustEncrypt || lacksEncryption(context, network))) {

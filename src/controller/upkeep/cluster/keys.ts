@@ -13,7 +13,7 @@ import { containsAddress } from "../../../net/prefix.ts";
 import { isRoamingAddress } from "../../../net/roaming-address.ts";
 import { isIpv6 } from "../../../net/text.ts";
 import { clusterPeerKey } from "../../../store/keys.ts";
-import { forgetKeys } from "../../changes/peers.ts";
+import { forgetKeys } from "../../apply/peer-keys.ts";
 import { encryptedNetworks, keyPartners } from "../../plan/key-pairs.ts";
 import { vtepAddress } from "../../plan/other-hosts.ts";
 import { attempt, commit } from "../../state/commit.ts";
