@@ -54,7 +54,7 @@ export const SERVICES = {
   "certificate-files-shared": ["error", "domain", "A folder in certificates/ stays empty, because the key is valid for others too."],
   "certificate-files-failed": ["error", "domain", "Weft can't write a certificate into its folder in certificates/."],
   "domain-conflict": ["error", "domain", "This host can't serve a domain, because it has domains of its own beside the cluster's."],
-  "domain-protocol": ["warning", "sandbox", "A member speaks another protocol than its domain expects, such as HTTPS or SSH."],
+  "domain-protocol": ["warning", "sandbox", "A member never answers, or speaks another protocol than its domain expects."],
   "domain-unencrypted": ["warning", "network", "Requests travel unencrypted from the front door to members on other hosts."],
   "domain-auth-missing": ["warning", "service", "The service that checks the logins for a domain doesn't exist."],
   "domain-login-down": ["warning", "domain", "A site runs, but the login service that protects it doesn't answer."],

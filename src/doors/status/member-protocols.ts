@@ -1,5 +1,5 @@
-// Finds members on this host that speak another protocol than their domain says: HTTPS instead of HTTP, the reverse, or neither, such as
-// SSH. Their port is open, so nothing else explains what visitors get.
+// Finds members on this host that never answer, or speak another protocol than their domain says: HTTPS instead of HTTP, the reverse, or
+// neither, such as SSH. Their port is open, so nothing else explains what visitors get.
 //
 // Each member is asked once, from its own namespace, and first as its domain says. So one that fits gets no bytes that it can't read. One
 // that doesn't fit is asked again, because a server may listen before it is ready for TLS, as Traefik does.
@@ -15,6 +15,8 @@ import { portOf } from "../../records/domains.ts";
 import type { Id, ServiceRecord } from "../../records/records.ts";
 
 const ANSWER_MS = 3000;
+/** For an answer in the domain's own protocol. An app may compile its pages at the first request. */
+const PATIENCE_MS = 30_000;
 /** A new member usually listens within these tries. After them, each call of `follow` makes one. */
 const FIRST_TRIES = 10;
 const TRY_MS = 300;
@@ -28,8 +30,11 @@ export interface Asked {
   readonly isServing: boolean;
 }
 
-/** `swapped`: it speaks HTTPS instead of HTTP, or the reverse. `foreign`: it speaks neither. `closes`: it does so without an answer. */
-type Verdict = "fits" | "swapped" | "foreign" | "closes";
+/**
+ * `swapped`: it speaks HTTPS instead of HTTP, or the reverse. `foreign`: it speaks neither. `closes`: it does so without an answer.
+ * `silent`: it keeps the connection open, and sends nothing.
+ */
+type Verdict = "fits" | "swapped" | "foreign" | "closes" | "silent";
 
 /** `foreign`: the server has sent something that is no HTTP. `silent`: no answer in time. */
 type Outcome = "works" | "fails" | "foreign" | "closes" | "silent";
@@ -46,9 +51,9 @@ interface Finding {
 type Connect = () => Promise<Socket>;
 
 /** The socket is closed afterwards. */
-function outcomeOn(socket: Socket, ask: (resolve: (outcome: Outcome) => void) => void): Promise<Outcome> {
+function outcomeOn(socket: Socket, limitMs: number, ask: (resolve: (outcome: Outcome) => void) => void): Promise<Outcome> {
   return new Promise<Outcome>((resolve) => {
-    setTimeout(() => resolve("silent"), ANSWER_MS).unref();
+    setTimeout(() => resolve("silent"), limitMs).unref();
     socket.on("error", () => resolve("closes"));
     ask(resolve);
   }).finally(() => socket.destroy());
@@ -71,10 +76,10 @@ async function hasGreeted(socket: Socket): Promise<boolean> {
 }
 
 /** At a port for HTTPS, Go and nginx answer a plain request with 400, and Proxmox with a redirect to the same page. */
-async function tryPlain(socket: Socket, host: string, method = "HEAD", path = "/"): Promise<Outcome> {
+async function tryPlain(socket: Socket, host: string, limitMs: number, method = "HEAD", path = "/"): Promise<Outcome> {
   if (await hasGreeted(socket)) return "foreign";
   const headers = { host, "x-forwarded-proto": "https", "user-agent": "weft-health-check", connection: "close" };
-  return await outcomeOn(socket, (resolve) => {
+  return await outcomeOn(socket, limitMs, (resolve) => {
     if (socket.destroyed) return resolve("closes");
     const call = request({ createConnection: () => socket, method, path, headers }, ({ statusCode, headers: { location = "" } }) =>
       resolve(statusCode === 400 || /^https:\/\/[^/]+\/?$/.test(location) ? "fails" : "works"),
@@ -83,31 +88,31 @@ async function tryPlain(socket: Socket, host: string, method = "HEAD", path = "/
   });
 }
 
-function tryTls(socket: Socket, servername: string): Promise<Outcome> {
-  return outcomeOn(socket, (resolve) => {
+function tryTls(socket: Socket, servername: string, limitMs: number): Promise<Outcome> {
+  return outcomeOn(socket, limitMs, (resolve) => {
     const secure = process.getBuiltinModule("node:tls").connect({ socket, servername, rejectUnauthorized: false });
     secure.on("secureConnect", () => resolve("works")).on("error", () => resolve("fails"));
   });
 }
 
 /** A web server may close the connection of a HEAD, or of another path. Only a visitor's request shows that it answers none. */
-async function tryAsVisitor(connect: Connect, host: string, path: string): Promise<Outcome> {
-  const outcome = await tryPlain(await connect(), host);
-  return outcome === "closes" ? await tryPlain(await connect(), host, "GET", encodeURI(path) || "/") : outcome;
+async function tryAsVisitor(connect: Connect, host: string, path: string, limitMs: number): Promise<Outcome> {
+  const outcome = await tryPlain(await connect(), host, limitMs);
+  return outcome === "closes" ? await tryPlain(await connect(), host, limitMs, "GET", encodeURI(path) || "/") : outcome;
 }
 
 /** Once a member doesn't fit, only success in its domain's way counts. */
-async function verdictOf(connect: Connect, { name, path, protocol }: Domain, before: Verdict | null): Promise<Verdict> {
+async function verdictOf(connect: Connect, { name, path, protocol }: Domain, before: Verdict | null, patienceMs: number): Promise<Verdict> {
   const host = name.replace("*", "www");
-  const plain = (): Promise<Outcome> => tryAsVisitor(connect, host, path);
-  const secure = async (): Promise<Outcome> => await tryTls(await connect(), host);
-  const own = await (protocol === "https" ? secure() : plain());
+  const plain = (limitMs: number): Promise<Outcome> => tryAsVisitor(connect, host, path, limitMs);
+  const secure = async (limitMs: number): Promise<Outcome> => await tryTls(await connect(), host, limitMs);
+  const own = await (protocol === "https" ? secure : plain)(patienceMs);
   if (own === "works") return "fits";
   if (before === "swapped" || before === "foreign") return before;
-  if (own === "silent") return "fits";
-  const other = await (protocol === "https" ? plain() : secure());
+  const other = await (protocol === "https" ? plain : secure)(ANSWER_MS);
   if (other === "works") return "swapped";
   if (own === "foreign" || other === "foreign") return "foreign";
+  if (own === "silent") return "silent";
   return protocol !== "https" && own === "closes" ? "closes" : "fits";
 }
 
@@ -123,11 +128,13 @@ const byPort = (service: ServiceRecord): Map<string, Domain> =>
 export class MemberProtocols {
   readonly #native: Connector;
   readonly #nowMs: () => number;
+  readonly #patienceMs: number;
   #findings = new Map<string, Finding>();
 
-  constructor(native: Connector, nowMs: () => number = () => performance.now()) {
+  constructor(native: Connector, nowMs: () => number = () => performance.now(), patienceMs = PATIENCE_MS) {
     this.#native = native;
     this.#nowMs = nowMs;
+    this.#patienceMs = patienceMs;
   }
 
   /** Starts to ask those that are due, and forgets all that aren't named. `address` is empty while a member doesn't run. */
@@ -157,8 +164,8 @@ export class MemberProtocols {
     let found = finding.verdict;
     for (let left = tries; left > 0; left--) {
       if (left < tries) await pause(TRY_MS, undefined, { ref: false });
-      found = await verdictOf(connect, domain, found).catch(() => found);
-      if (found === "fits" || (found !== null && found !== "closes" && domain.protocol !== "https")) break;
+      found = await verdictOf(connect, domain, found, this.#patienceMs).catch(() => found);
+      if (found === "fits" || found === "silent" || (found !== null && found !== "closes" && domain.protocol !== "https")) break;
     }
     finding.verdict = found;
     finding.isAsking = false;
@@ -171,6 +178,10 @@ export class MemberProtocols {
       if (finding?.port !== port || finding.verdict === null || finding.verdict === "fits") continue;
       const warn = diagnostic("domain-protocol", finding.member);
       if (finding.verdict === "foreign") return warn`sandbox ${finding.member} doesn't speak HTTP/1.1 at port ${port}: ${toOtherPort()}`;
+      if (finding.verdict === "silent") {
+        const ifHung = "If the port is right, look at its log, and restart it";
+        return warn`sandbox ${finding.member} accepts connections at port ${port}, but gives no answer within ${this.#patienceMs / 1000} s: ${toOtherPort()}. ${ifHung}`;
+      }
       if (finding.verdict === "closes") {
         const ifOtherPath = "If it only serves some paths, add one to the domain";
         return warn`sandbox ${finding.member} closes the connection of GET ${domain.path || "/"} at port ${port} without an answer: ${toOtherPort()}. ${ifOtherPath}`;

@@ -24,6 +24,7 @@ async function memberWith(
   domain: string,
   nowMs: () => number,
   connector: Connector = native(),
+  patienceMs?: number,
 ): Promise<() => boolean> {
   const server = createServer((socket) => serve(socket.on("error", () => {}))).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
@@ -32,7 +33,7 @@ async function memberWith(
   const domains = parseDomains(`${domain},port=${port}`);
   const service = { name: "proxy", labels: {}, ports: [], domains } as unknown as ServiceRecord;
   const member: Asked = { id: "1", name: "proxy-1", namespacePath: "/proc/self/ns/net", address: "127.0.0.1", isServing: true };
-  const members = new MemberProtocols(connector, nowMs);
+  const members = new MemberProtocols(connector, nowMs, patienceMs);
   return () => {
     members.follow([[service, [member]]]);
     return members.mismatch(service, member.id, port, () => []) !== null;
@@ -79,6 +80,24 @@ it("warns of an SSH server whose greeting is there before Weft asks", async () =
 it("warns of a server that closes each connection without an answer, as Redis does", async () => {
   const close = (socket: Socket): void => void socket.once("data", () => socket.end());
   await expect.poll(await memberWith(close, "git.example.com", () => 0), { timeout: 30_000 }).toBe(true);
+});
+
+it("warns of a server that never answers, until it does", async () => {
+  let isHung = true;
+  let nowMs = 0;
+  const web = createPlain((_, answer) => answer.end());
+  const serve = (socket: Socket): void => {
+    if (isHung) socket.once("data", (request) => String(request).startsWith("HEAD ") || socket.end());
+    else web.emit("connection", socket);
+  };
+  const isWarned = await memberWith(serve, "git.example.com", () => nowMs, native(), 200);
+  await expect.poll(isWarned, { timeout: 30_000 }).toBe(true);
+  isHung = false;
+  const isWarnedLater = (): boolean => {
+    nowMs += 10_000;
+    return isWarned();
+  };
+  await expect.poll(isWarnedLater, { timeout: 30_000 }).toBe(false);
 });
 
 it.each([
