@@ -6,7 +6,7 @@ import type { ClusterAdmin, ClusterAuthority, ClusterStatus, NodeView, TokenRequ
 import { admittedTo, mayDeploy } from "../cluster/deploy.ts";
 import { findNode } from "../cluster/find-node.ts";
 import { formerManagerWarning } from "../cluster/former-keys.ts";
-import type { HostPath } from "../cluster/host-path.ts";
+import { type HostPath, tcpReason } from "../cluster/host-path.ts";
 import { holderOf, tunnelAddresses } from "../cluster/node-places.ts";
 import type { Availability, NodeRole, NodeRow, TokenRow } from "../cluster/rows.ts";
 import { isStationary } from "../cluster/sites.ts";
@@ -76,7 +76,7 @@ const microseconds = (ms: number | null): number => (ms === null ? 0 : Math.max(
 export const pathMessage = (path: HostPath): NodeWay => ({
   kind: path.kind,
   by: path.kind === "relayed" ? path.by : "",
-  reason: path.kind === "direct" ? "" : path.reason,
+  reason: path.kind === "direct" ? tcpReason(path) : path.reason,
   roundTripUs: path.kind === "none" ? 0 : microseconds(path.roundTripMs),
   overTcp: path.kind !== "none" && path.overTcp === true,
 });
@@ -241,13 +241,24 @@ export function clusterHandlers(
       if (managers.length === 0) throw invalidArgument("no manager address: specify at least one, such as 192.0.2.1:7946");
       const request = { token: token.trim(), managers, isRoaming, ...advertising };
       const existed = ifMissing && hasJoined(cluster, request);
-      const warnings = existed ? [] : await doors.aroundJoin(() => cluster.join(request));
+      const notes: string[] = [];
+      const join = async (): Promise<readonly string[]> => {
+        const remarks = await cluster.join(request);
+        notes.push(...remarks.notes);
+        return remarks.warnings;
+      };
+      const warnings = existed ? [] : await doors.aroundJoin(join);
       await cluster.readFirewall?.();
-      const joined = status();
+      const now = cluster.status();
+      // A join names the firewall itself, with the ports of networks that this host doesn't use yet.
+      const joined = clusterStatusMessage({
+        ...now,
+        warnings: now.warnings.filter(({ code }) => existed || code !== "firewall-blocks-cluster"),
+      });
       const ofProjects = ofHost().flatMap(({ code, phrase }) =>
         ["project-waiting", "project-not-joined"].includes(code) ? render(phrase) : [],
       );
-      return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings, ...ofProjects] }, existed };
+      return { status: { ...joined, warnings: [...(joined.warnings ?? []), ...warnings, ...ofProjects] }, notes, existed };
     },
     async Leave({ force }) {
       return { warnings: [...(await cluster.leave(force))] };

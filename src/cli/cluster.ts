@@ -143,8 +143,9 @@ function registerJoin(parent: Command, host: CliRun): void {
         roaming: flags.roaming ?? false,
         ifMissing: flags.ifMissing ?? false,
       };
-      const { status, existed } = await join(session, request, waitMs);
+      const { status, notes, existed } = await join(session, request, waitMs);
       session.reportWarnings(status!.warnings);
+      for (const note of notes) session.report(`note: ${note}`);
       session.printObject(
         clusterDocument(status!),
         () => `This host ${existed ? "is already in" : "has joined"} the cluster as a ${status!.role}.\n`,

@@ -72,6 +72,13 @@ export interface CalledHost extends Pick<NodeRow, "id" | "name" | "isShortLived"
   readonly identity: () => Identity;
 }
 
+/** What the administrator should know after a join. */
+export interface JoinRemarks {
+  readonly warnings: readonly string[];
+  /** These need no action. */
+  readonly notes: readonly string[];
+}
+
 /** The error of all methods except `init`, `join` and `status` on a host outside a cluster. */
 export const notInCluster = (): WeftError =>
   forbidden("this host isn't in a cluster: create one with `weft cluster init`, or join one with `weft cluster join`");
@@ -128,7 +135,6 @@ export interface ClusterAdmin {
   init(request: Advertising & { readonly store?: SharedStoreAccess }): Promise<string>;
   /** Addresses of other interfaces that others could use for this host. Empty: there are none, or the settings name its addresses. */
   otherAddresses(): readonly string[];
-  /** Returns what the administrator should know. */
   join(
     request: Advertising & {
       readonly token: string;
@@ -136,7 +142,7 @@ export interface ClusterAdmin {
       /** Whether other hosts can't connect to this one. Weft detects a NAT without this setting. */
       readonly isRoaming?: boolean;
     },
-  ): Promise<readonly string[]>;
+  ): Promise<JoinRemarks>;
   /** Returns warnings. */
   leave(force: boolean): Promise<readonly string[]>;
   /** Whether this machine may be a clone, so that `recover` lets it replace its original. */

@@ -19,6 +19,7 @@ import {
   type ClusterAuthority,
   type ClusterStatus,
   type ClusterStoreStatus,
+  type JoinRemarks,
   notInCluster,
   type Restored,
   type SharedStoreAccess,
@@ -460,7 +461,7 @@ export class Cluster implements ClusterView, ClusterAdmin {
     return otherAddresses?.(underlayAddresses) ?? [];
   }
 
-  async join(request: JoinOrder): Promise<readonly string[]> {
+  async join(request: JoinOrder): Promise<JoinRemarks> {
     return await this.#change((host) => this.#joining.join(host, request));
   }
 

@@ -1,10 +1,12 @@
 // Which path a host's encrypted traffic takes to others, and how users see it.
+import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { someOf } from "../base/text.ts";
 import { command, type Diagnostic, diagnostic, type Phrase, remedy } from "../diagnostics/diagnostic.ts";
+import type { TcpCause } from "../net/stream-address.ts";
 
 export type HostPath =
-  /** `roundTripMs`: null if nothing has come back on this path yet. `overTcp`: it leaves this host by the TCP fallback. */
-  | { readonly kind: "direct"; readonly roundTripMs: number | null; readonly overTcp?: true }
+  /** `roundTripMs`: null if nothing has come back on this path yet. `overTcp`: it leaves this host by the TCP fallback, for `tcpCause`. */
+  | { readonly kind: "direct"; readonly roundTripMs: number | null; readonly overTcp?: true; readonly tcpCause?: TcpCause }
   /** `by`: the name of the relaying host. `reason`: why the traffic isn't sent directly. */
   | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string; readonly overTcp?: true }
   /** `shut`: the side where UDP seems to be blocked, if that is the reason. */
@@ -18,6 +20,16 @@ export type HostPath =
 /** Reports whether the path is known to lead to the host. */
 export const leads = (path: HostPath | undefined): path is Exclude<HostPath, { readonly kind: "none" }> =>
   path?.kind === "relayed" || (path?.kind === "direct" && path.roundTripMs !== null);
+
+const TCP_REASONS: Readonly<Record<TcpCause, string>> = {
+  blocked: `UDP port ${ESP_UDP_PORT} is blocked`,
+  untested: "UDP hasn't answered yet",
+  recovering: "UDP has only just begun to answer again. Weft returns to it once it has been steady for long enough",
+};
+
+/** Returns why a direct path uses TCP. Empty: it doesn't. */
+export const tcpReason = ({ tcpCause }: { readonly tcpCause?: TcpCause | undefined }): string =>
+  tcpCause === undefined ? "" : TCP_REASONS[tcpCause];
 
 /** A daemon only has keys after it has stored the number of its start. */
 export const LACKS_DISK = { kind: "none", reason: "it can't write to its disk", lacksDisk: true } as const;

@@ -3,6 +3,7 @@
 import { waitUntil, within } from "../base/clock.ts";
 import { forbidden, invalidArgument, unavailable, WeftError } from "../base/errors.ts";
 import { render } from "../base/phrase.ts";
+import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import { canonicalAddress, tryParseAddress } from "../net/address.ts";
 import type { NetworkRecord } from "../records/records.ts";
 import { partOf } from "../store/part.ts";
@@ -11,7 +12,7 @@ import { certificateFor, createAuthority, createNodeKey, fingerprint, issueCerti
 import type { Identity } from "../trust/credentials.ts";
 import { createExchangeKey } from "../trust/secrets.ts";
 import { parseToken } from "../trust/token.ts";
-import type { ClusterAdmin, SharedStoreAccess } from "./admin.ts";
+import type { ClusterAdmin, JoinRemarks, SharedStoreAccess } from "./admin.ts";
 import { type AdvertisedOptions, type Advertising, publicAddressOf, readAdvertised } from "./advertised.ts";
 import { type Backup, replicaOf } from "./backup.ts";
 import { type EtcdReconciler, type Founder, isManaged } from "./managed-etcd/reconciler.ts";
@@ -68,10 +69,11 @@ const FIRST_ROWS_MS = 15_000;
 const ROAMING =
   "other hosts can't connect to this one, because it is behind a NAT or a firewall, or joins with --roaming: it can only use encrypted networks, and reaches hosts behind other NATs directly or through a relay";
 const USES_TCP = "UDP to the manager is blocked, so Weft uses TCP, which is slower";
-const BYPASSED =
-  "until these ports are open, encrypted networks use TCP, which is slower, and unencrypted networks may not work. If that is enough, there is nothing to do";
+const BYPASSED = "where UDP is closed, Weft uses TCP, which is slower. If that is enough, there is nothing to do";
 /** How long a manager can take to answer. */
 const ANSWER_MS = 2000;
+
+const textsOf = (all: readonly Diagnostic[]): string[] => all.map(({ phrase }) => render(phrase));
 
 /** The host's overlays whose names, subnets and VNIs the cluster mustn't have. */
 function mustBeUnique(host: ClusterHost): NetworkRecord[] {
@@ -236,8 +238,7 @@ export class Joining {
     return [...(behindNat.length === 0 ? [] : [advice]), ...unreadableRows(replica).map(({ phrase }) => render(phrase))];
   }
 
-  /** Returns what the administrator should know. */
-  async join(host: ClusterHost, { token, managers: named, isRoaming = false, ...advertising }: JoinOrder): Promise<readonly string[]> {
+  async join(host: ClusterHost, { token, managers: named, isRoaming = false, ...advertising }: JoinOrder): Promise<JoinRemarks> {
     const { authority, secret } = parseToken(token);
     const { wire, clock, store, clusterPort, version } = this.#options;
     const places = this.#managersAt(named);
@@ -263,17 +264,15 @@ export class Joining {
         vnis: (driverState.vnis ?? []) as readonly number[],
       })),
     };
-    const withOwnFirewall = async (shut: readonly string[]): Promise<string[]> => {
-      const own = shut.some((one) => / of this host is closed/.test(one)) ? await wire.findShutHere?.(addresses[0]!) : [];
-      return [...shut, ...(own ?? []).map(({ phrase }) => render(phrase))];
-    };
+    const readOwnFirewall = async ({ hasPlain }: Reach): Promise<Diagnostic[]> =>
+      isRoaming ? [] : ((await wire.findShutHere?.(addresses, hasPlain ? "neighbours" : [])) ?? []);
     // A manager that stands by also answers, but can't admit hosts.
     const admitted = await firstThatAnswers(places, async (manager) => {
       const certificate = await wire.greet(manager, authority);
       const place = { manager: textOf(manager), authority: certificate };
       const asked = { ...place, secret, addresses, port: clusterPort, version, isRoaming, advertised };
       const reach: Reach = (await wire.findReach?.(asked)) ?? { shut: [], isRoaming };
-      if (reach.shut.length > 0) return await withOwnFirewall(reach.shut);
+      if (reach.shut.length > 0) return [...reach.shut, ...textsOf(await readOwnFirewall(reach))];
       const request: JoinRequest = {
         ...asking,
         ...(reach.isRoaming && { isRoaming: true }),
@@ -305,11 +304,14 @@ export class Joining {
       await agent.locating?.locator.checkSite();
     await host.follow();
     const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
-    const { bypassed = [] } = reach;
-    const describeBypassed = async (): Promise<string[]> =>
-      isRoaming || agent.isShortLived ? [USES_TCP] : [...(await withOwnFirewall(bypassed)), BYPASSED];
-    const ofPorts = bypassed.length === 0 ? [] : await describeBypassed();
-    return [...(isStationary(agent.located) ? warnings : [ROAMING]), ...ofPorts];
+    const { bypassed = [], shutPlain = [], isWalled } = reach;
+    const hasPorts = isStationary(agent.located);
+    const ofFirewall = (hasPorts || isWalled) && !agent.isShortLived ? await readOwnFirewall(reach) : [];
+    const ofFallback = bypassed.length === 0 ? [] : isRoaming || agent.isShortLived ? [USES_TCP] : [...bypassed, BYPASSED];
+    return {
+      warnings: [...(hasPorts ? warnings : [ROAMING]), ...shutPlain, ...textsOf(ofFirewall.filter(({ severity }) => severity !== "note"))],
+      notes: [...textsOf(ofFirewall.filter(({ severity }) => severity === "note")), ...ofFallback],
+    };
   }
 
   /** Leaves out addresses that this host has itself: a manager at another provider may have the same private one. */

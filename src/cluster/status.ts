@@ -13,7 +13,7 @@ import { nameOf } from "./member/options.ts";
 import { placeOf, placesOf } from "./node-places.ts";
 import type { Replica } from "./replica.ts";
 import { ENDPOINT_PREFIX, type NodeId, type NodeRow } from "./rows.ts";
-import { tcpFallbackDiagnostics } from "./tcp-fallback/diagnostics.ts";
+import { tcpFallbackNotes } from "./tcp-fallback/diagnostics.ts";
 import { isHostName, refuseHostName } from "./texts.ts";
 import { upgradeDiagnostics } from "./upgrade-status.ts";
 
@@ -73,14 +73,12 @@ export function statusOf(agent: Agent | null, damage: Phrase | null, settings: S
   };
 }
 
-/** Which ports for overlays are closed, and where the TCP fallback replaces them. */
+/** Which ports are closed, and where the TCP fallback replaces them. */
 function portDiagnostics({ node: self, liveness, port: { overlays }, membership }: Agent): { warnings: Diagnostic[]; notes: Diagnostic[] } {
-  const hosts = liveness?.hostsOverTcp() ?? [];
-  const closed = [...(overlays?.warnings(hosts) ?? [])];
-  if (self === undefined) return { warnings: closed, notes: [] };
-  const hasWarning = (host: NodeRow): boolean => (overlays?.shutWith(host).length ?? 0) > 0;
-  const { warnings, notes } = tcpFallbackDiagnostics({ self, roams: membership.self.roams === true, hosts, hasWarning });
-  return { warnings: [...closed, ...warnings], notes };
+  const ofFallback = self === undefined ? [] : tcpFallbackNotes(self, membership.self.roams === true, liveness?.tcpFallbackUses() ?? []);
+  const all = [...(overlays?.diagnostics() ?? []), ...ofFallback];
+  const { warnings = [], notes = [] } = Object.groupBy(all, ({ severity }) => (severity === "note" ? "notes" : "warnings"));
+  return { warnings, notes };
 }
 
 /** Where new hosts find the managers. DNS names stand for their addresses, so that the hosts remember them. */

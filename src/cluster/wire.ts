@@ -182,6 +182,12 @@ export interface Reach {
   readonly shut: readonly string[];
   /** The same for those that the TCP fallback replaces. Absent: there are none. */
   readonly bypassed?: readonly string[];
+  /** The same for those of unencrypted networks, without which the host can join. */
+  readonly shutPlain?: readonly string[];
+  /** Whether the cluster has unencrypted networks that this host can use once its ports are open. */
+  readonly hasPlain?: boolean;
+  /** Whether the manager's calls were expected to reach this host, and some didn't. */
+  readonly isWalled?: boolean;
   /** As in the host's row. */
   readonly isRoaming: boolean;
   readonly location?: HostLocation;
@@ -197,12 +203,10 @@ export interface PortsRequest {
   readonly apart?: { readonly port: number; readonly here: PublicAddress | undefined; readonly there: PublicAddress | undefined };
   /** Of this host. */
   readonly addresses: readonly string[];
-  /** What the two share: networks with encryption, and without. */
-  readonly needs: { readonly encrypted: boolean; readonly plain: boolean };
   readonly identity: () => Identity;
 }
 
-export interface LengthsRequest extends Omit<PortsRequest, "needs"> {
+export interface LengthsRequest extends PortsRequest {
   readonly isEncrypted: boolean;
   /** Of IP packets. */
   readonly lengths: readonly number[];
@@ -210,17 +214,14 @@ export interface LengthsRequest extends Omit<PortsRequest, "needs"> {
   readonly pathMtuBytes: number;
 }
 
-/** Reads this host's firewall for one of its addresses. `plain`: the hosts that send VXLAN; by default, those that may join. */
-export type FindShutHere = (address: string, plain?: readonly string[]) => Promise<Diagnostic[]>;
+/** Reads this host's firewall for some of its addresses. `plain`: the hosts that send VXLAN, or all that may join from its subnet. */
+export type FindShutHere = (addresses: readonly string[], plain: readonly string[] | "neighbours") => Promise<Diagnostic[]>;
 
 export interface ClusterWire {
   /** Returns where to connect for a place, for callers that open their own connections. Absent: to the place itself. */
   readonly route?: (place: string) => string;
   readonly findShutHere?: FindShutHere;
-  /**
-   * Returns in sentences which ports for overlays are closed between this host and another. Null: the other host can't tell. Absent:
-   * neither can.
-   */
+  /** Returns in sentences where VXLAN's port is closed between this host and another. Null: it is unknown. Absent: it always is. */
   readonly findShut?: (request: PortsRequest) => Promise<readonly Said[] | null>;
   /** Returns the lengths of UDP packets that reach the other host's overlay port. */
   readonly findLengths?: (request: LengthsRequest) => Promise<readonly number[]>;

@@ -6,11 +6,13 @@
 //
 // A peer is identified by its VTEP's address, and has one secret for all networks. The service stores secrets itself
 // (`secret/peer/<address>`), separate from the information shown about peers.
+
 import type { AssociationFigures, EspTransport } from "../datapath/datapath-api.ts";
 import type { EspAlgorithm } from "../datapath/declarations.ts";
 import type { KeyMaterial } from "../datapath/key-material.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
+import type { TcpCause } from "../net/stream-address.ts";
 
 export type { EspTransport };
 
@@ -53,8 +55,8 @@ export type PeerSecret = SeedSecret | ManualSecret;
 
 /** The path that ESP takes to a peer. */
 export type PeerPath =
-  /** `roundTripMs`: null if it hasn't been measured. `overTcp`: it leaves this host in a TCP stream, because UDP is blocked. */
-  | { readonly kind: "direct"; readonly roundTripMs: number | null; readonly overTcp?: true }
+  /** `roundTripMs`: null if it hasn't been measured. `overTcp`: it leaves this host in a TCP stream, for `tcpCause`. */
+  | { readonly kind: "direct"; readonly roundTripMs: number | null; readonly overTcp?: true; readonly tcpCause?: TcpCause }
   /** `by`: the peer that relays it. `reason`: why it isn't sent directly. */
   | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string; readonly overTcp?: true }
   /** `shut`: the side where UDP seems to be blocked, if that is the reason. */

@@ -8,16 +8,13 @@ import { chainIn, type Forwarded, type HostRules, type PlannedPort, publicationO
 import { hasUfw } from "./iptables-rules.ts";
 import { type Stop, stopOf } from "./passage.ts";
 import { USER_CHAIN } from "./port-verdict.ts";
-import { opening } from "./shut-port.ts";
+import { opening, ufwVerb } from "./shut-port.ts";
 import { forwardPortCommand } from "./strict-ports.ts";
 import type { BaseChain } from "./walker/rule.ts";
 
-/** ufw appends a new rule, so an earlier one that denies the client would still win. */
-const ufwVerb = ({ path }: Stop): string => (/ufw6?-user-/.test(path.at(-1)?.chain ?? "") ? "prepend allow" : "allow");
-
-async function inInput({ protocol, hostPort, count }: PlannedPort, { destination }: Caller, chain: BaseChain, stop: Stop): Promise<string> {
-  const command = await opening({ to: destination, port: hostPort, count, protocol }, chain);
-  return command.replace(/^ufw allow/, `ufw ${ufwVerb(stop)}`);
+function inInput({ protocol, hostPort, count }: PlannedPort, caller: Caller, chain: BaseChain, { path }: Stop): Promise<string> {
+  const { destination: to, interfaceName, source } = caller;
+  return opening({ ...(source !== null && { from: source }), to, interfaceName, port: hostPort, count, protocol }, chain, path);
 }
 
 function withRules(survey: Survey, chain: string, rules: readonly string[]): Survey {
@@ -41,7 +38,7 @@ async function inIptables(survey: Survey, addsChains: boolean, port: PlannedPort
     return [await inInput(port, caller, chainIn(survey, "INPUT"), stop)];
   const isByUfw = hasUfw(table) && (stop.path[0]?.rule.target ?? "ufw").startsWith("ufw");
   if (isByUfw)
-    return [`ufw route ${ufwVerb(stop)} to ${way.subnet ?? "any"} port ${portsOf(port, port.targetPort)} proto ${port.protocol}`];
+    return [`ufw route ${ufwVerb(stop.path)} to ${way.subnet ?? "any"} port ${portsOf(port, port.targetPort)} proto ${port.protocol}`];
   return [`${programOf(variant)} -I FORWARD ${matchOf(publication)} -j ACCEPT`];
 }
 

@@ -1,5 +1,5 @@
 // The current addresses of this host.
-import { networkInterfaces } from "node:os";
+import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import { canonicalAddress } from "./address.ts";
 import { ANYWHERE } from "./text.ts";
 
@@ -33,4 +33,12 @@ export function isOwnAddress(address: string): boolean {
 export function allOwnAddresses(): string[] {
   const all = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.map(({ address }) => canonicalAddress(address)));
   return [...new Set(all)].filter((address) => !address.startsWith("fe80:")).sort();
+}
+
+/** The interface with this address, which is in canonical form. Undefined: none has it, or only the loopback. */
+export function interfaceWith(address: string): string | undefined {
+  const hasIt = (one: NetworkInterfaceInfo): boolean => !one.internal && canonicalAddress(one.address) === address;
+  const [label] = Object.entries(networkInterfaces()).find(([, all]) => all?.some(hasIt)) ?? [];
+  // An address may have a label such as "eth0:1".
+  return label?.split(":")[0];
 }

@@ -17,3 +17,9 @@ export function streamAddress(member: number): SocketAddress {
 }
 
 export const isStreamAddress = (address: string): boolean => address.startsWith(PREFIX_TEXT);
+
+/**
+ * Why ESP uses TCP. `blocked`: UDP has lost several rounds of pings. `untested`: it hasn't had that many. `recovering`: it answers again,
+ * but not for long enough yet.
+ */
+export type TcpCause = "blocked" | "untested" | "recovering";

@@ -33,7 +33,7 @@ it("joins without a flag, and is told which ports are closed", async () => {
   const { code, stdout, stderr } = await c.cli(["cluster", "join", "--token", token, addressOf(0)]);
   expect(code, stderr).toBe(0);
   expect(stdout).toBe("This host has joined the cluster as a worker.\n");
-  expect(stderr).toMatch(/TCP port 7946 of this host is closed.*UDP port 4500 of manager .* encrypted networks use TCP, which is slower/s);
+  expect(stderr).toMatch(/TCP port 7946 of this host is closed.*UDP port 4500 of manager .* Weft uses TCP, which is slower/s);
 });
 
 it("doesn't warn of the worker that it can't connect to", async () => {

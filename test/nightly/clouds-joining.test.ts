@@ -165,7 +165,7 @@ describe("a port that a security group blocks", () => {
     }
   });
 
-  it("is named by doctor, with its protocol and direction", async () => {
+  it("is named by doctor: TCP with its direction, and UDP once traffic has to avoid it", async () => {
     const [aws, gcp] = await twoVms();
     await join(gcp, await init(aws), AWS);
     await shop(aws, gcp);
@@ -173,16 +173,17 @@ describe("a port that a security group blocks", () => {
     const doctor = async (machine: Machine): Promise<string> => (await typeOn(machine, "weft doctor")).stdout.replaceAll(/\s+/g, " ");
     const closed = (text: string): string[] => [...new Set(text.match(/(?:in|out)bound (?:TCP|UDP) port \d+/g))];
     for (const machine of [aws, gcp]) expect(closed(await doctor(machine))).toEqual([]);
-    for (const port of CLUSTER_PORTS) {
-      await site.open(gcp, without(port));
-      const [here, there] = [await doctor(gcp), await doctor(aws)];
-      expect.soft(closed(here), here).toEqual([`inbound ${spoken(port)}`]);
-      expect.soft(here).toContain(`of this host's public address ${GCP}`);
-      expect.soft(there).toMatch(new RegExp(`${spoken(port)} of host gcp`));
-    }
+    await site.open(gcp, without("tcp/7946"));
+    const here = await doctor(gcp);
+    expect(closed(here), here).toEqual(["inbound TCP port 7946"]);
+    expect(here).toContain(`of this host's public address ${GCP}`);
+    expect(await doctor(aws)).toContain("TCP port 7946 of host gcp");
     await site.open(gcp, CLUSTER_PORTS);
     for (const machine of [aws, gcp]) expect(closed(await doctor(machine))).toEqual([]);
+    await site.open(gcp, without("udp/4500"));
     await site.closeOutbound(gcp, ["udp/4500"]);
-    expect(await doctor(gcp)).toMatch(/UDP port 4500 of host aws \S+ is closed to this host.*allow it outbound on this host/);
+    await expect
+      .poll(() => doctor(gcp), { timeout: 90_000 })
+      .toContain("with aws uses TCP, which is slower, because UDP port 4500 is blocked");
   });
 });

@@ -81,7 +81,7 @@ describe("a cluster with faults", () => {
         "add table inet shut\nadd chain inet shut input { type filter hook input priority 0; }\nadd rule inet shut input udp dport 7946 drop\n",
     });
     const joined = await daemon.cli(["cluster", "join", "--token", token, addressOf(0)]);
-    expect(joined.stderr).toMatch(/warning: UDP port 7946 of this host is closed to manager 10\.79\.0\.1:7946/);
+    expect(joined.stderr).toMatch(/note: UDP port 7946 of this host is closed to manager 10\.79\.0\.1:7946/);
     await late.must(["nft", "delete", "table", "inet", "shut"]);
     expect((await a!.json("node", "ls")).length).toBe(4);
     await daemon.must("sandbox", "create", "--network", "shop", "newcomer");

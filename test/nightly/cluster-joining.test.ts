@@ -51,21 +51,20 @@ describe.each([
     [1, `of this host is closed to manager ${first}`, second],
     [0, `of manager ${first} is closed to this host`, first],
   ])("is told what host %i doesn't let in", async (host, whose, address) => {
-    await manager!.must("network", "create", "-d", "overlay", "plain");
+    await manager!.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain");
     const { code, stderr } = await behind(hosts[host]!, ["udp dport { 4500, 4789 } drop"], join);
     expect(code).toBe(0);
-    const named = [4789, 4500].map(
-      (port) => `UDP port ${port} ${whose}, but the cluster's networks need it: allow UDP to ${at(address)}:${port}`,
-    );
-    for (const sentence of [...named, "encrypted networks use TCP, which is slower"]) expect(stderr).toContain(sentence);
+    expect(stderr).toContain(`warning: UDP port 4789 ${whose}, but unencrypted networks need it: allow UDP to ${at(address)}:4789`);
+    expect(stderr).toContain(`note: UDP port 4500 ${whose}: allow UDP to ${at(address)}:4500`);
+    expect(stderr).toContain("Weft uses TCP, which is slower");
     await joiner!.must("cluster", "leave");
     await manager!.must("network", "rm", "plain");
   });
 
   it("joins although every third datagram is lost, and a firewall lets only answers into the port of ESP", async () => {
     const rules = ["udp dport 4500 ct state established accept", "udp dport 4500 drop", "meta l4proto udp numgen random mod 3 0 drop"];
-    const warning = /^weft: warning: a firewall on this host closes the cluster's ports \(UDP 4500\): .*\n$/;
-    expect(await behind(hosts[1]!, rules, join)).toMatchObject({ code: 0, stderr: expect.stringMatching(warning) });
+    const note = /^weft: note: a firewall on this host closes the cluster's ports \(UDP 4500\), .*\n$/;
+    expect(await behind(hosts[1]!, rules, join)).toMatchObject({ code: 0, stderr: expect.stringMatching(note) });
     await joiner!.must("cluster", "leave");
   });
 });

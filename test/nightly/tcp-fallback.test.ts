@@ -73,7 +73,7 @@ it("a file crosses intact while UDP goes and returns, the keys rotate, and the r
 });
 
 describe("between servers", () => {
-  it("with UDP 4500 closed, the warning says that traffic is slower, and a plain network stays off TCP", { timeout: SLOW_MS }, async () => {
+  it("with UDP 4500 closed, a note says that traffic is slower, and a plain network stays off TCP", { timeout: SLOW_MS }, async () => {
     await a.must("network", "create", "-d", "overlay", "--opt", "encrypted=false", "plain");
     for (const [daemon, name] of [
       [b, "plain-b"],
@@ -87,10 +87,10 @@ describe("between servers", () => {
     await transfer(await b.enter("on-b"), await addressIn(c, "on-c"), 100);
     expect((await b.cli(["exec", "plain-b", "ping", "-c", "2", "-W", "1", "plain-c"])).code).not.toBe(0);
     await b.cli(["doctor"]);
-    const closed = (await diagnosticsOf(b)).filter(({ code }) => code === "cluster-port-closed");
-    const about = (port: number) => closed.filter(({ text }) => text.startsWith(`UDP port ${port} of host c`)).map(({ remedy }) => remedy);
-    expect(about(4500)).toEqual([expect.stringContaining("Meanwhile, encrypted traffic uses TCP, which is slower")]);
-    expect(about(4789)).toHaveLength(1);
+    const all = await diagnosticsOf(b);
+    const closed = all.filter(({ code }) => code === "cluster-port-closed").map(({ text }) => text);
+    expect(closed).toEqual([expect.stringMatching(/^UDP port 4789 of this host/), expect.stringMatching(/^UDP port 4789 of host c/)]);
+    expect(all.find(({ code }) => code === "traffic-over-tcp")?.text).toContain("slower, because UDP port 4500 is blocked");
     await lift();
     await pathBecomes(b, "c", "direct");
     await b.must("sandbox", "rm", "-f", "plain-b");
@@ -100,7 +100,7 @@ describe("between servers", () => {
 
   it("with UDP 7946 closed, all stay Ready, and ESP stays on UDP", { timeout: SLOW_MS }, async () => {
     await drop(udpOf(2, 7946));
-    await eventually("a knows that UDP is closed", async () => (await a.cli(["node", "ls"])).stderr.includes("c only answers over TCP"));
+    await eventually("a knows that UDP is closed", async () => (await a.must("status")).includes("failure detection with c uses TCP"));
     for (const daemon of [a, b, c]) expect(await statesOn(daemon)).toEqual(ALL_READY);
     await reaches(a, "on-a", "on-c");
     await pathBecomes(a, "c", "direct");

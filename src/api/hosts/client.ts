@@ -3,7 +3,6 @@
 import { randomBytes } from "node:crypto";
 import type { WeftError } from "../../base/errors.ts";
 import type { Said } from "../../base/phrase.ts";
-import { managerAt } from "../../cluster/manager-place.ts";
 import { overlayAddress } from "../../cluster/node-places.ts";
 import type { Admission, FollowRequest, HostFacts, JoinRequest, ManagerLink, Standing } from "../../cluster/protocol.ts";
 import type { EndpointRow } from "../../cluster/rows.ts";
@@ -33,7 +32,6 @@ import {
   tokenRowOf,
 } from "./messages.ts";
 import { type OverlayProbing, shutForOverlays } from "./overlay-probe.ts";
-import { shutAtPublic } from "./public-probe.ts";
 
 const WORD_BYTES = 16;
 
@@ -186,32 +184,20 @@ export async function enrol(address: string, authority: string, request: JoinReq
   return admissionOf(admission);
 }
 
-/** Finds out which ports for overlays are closed between two members, in both directions. */
+/** Finds out whether VXLAN's port is closed between two members of a site, in both directions. Null: it is unknown. */
 export async function findShut(
-  { place, host, addresses, needs, identity, apart }: PortsRequest,
+  { place, host, addresses, identity }: PortsRequest,
   probing: OverlayProbing,
 ): Promise<readonly Said[] | null> {
-  const address = apart === undefined ? overlayAddress(addresses, host.addresses) : managerAt(place, 0).host;
+  const address = overlayAddress(addresses, host.addresses);
   const own = addresses.find((one) => address !== null && isIpv6(one) === isIpv6(address));
   if (address === null || own === undefined) return null;
   const word = randomBytes(WORD_BYTES).toString("hex");
   using caller = new Caller(place, identity, { node: host.id });
   const other = { address, vxlanPort: host.vxlanPort, name: `host ${host.name} (${address})` };
-  const kinds = (["plain", "encrypted"] as const).filter((kind) => needs[kind]);
   const ask = () => caller.call("peer", "Hail", { secret: new Uint8Array(), word, vxlanPort: probing.vxlanPort });
-  try {
-    if (apart !== undefined) {
-      const ends = [
-        { address: own, port: apart.port, public: apart.here },
-        { ...other, port: host.clusterPort, public: apart.there },
-      ] as const;
-      return await shutAtPublic(probing, ...ends, (word, publicProbe) => caller.call("peer", "Hail", { word, publicProbe }));
-    }
-    const { here, there } = await shutForOverlays(probing, own, other, word, { here: kinds, there: kinds }, ask);
-    return [...here, ...there];
-  } catch {
-    return null; // it is down
-  }
+  const shut = await shutForOverlays(probing, own, other, word, ["plain"], ask).catch(() => null); // it is down
+  return shut === null ? null : shut.map(({ phrase }) => phrase);
 }
 
 export interface PeerConnection extends UseLink, Disposable {

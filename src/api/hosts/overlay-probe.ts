@@ -87,49 +87,44 @@ export async function answerProbe(
   return { heard: [...(heard ?? [])], able: heard !== null };
 }
 
-type Kind = "plain" | "encrypted";
+type OverlayKind = "plain" | "encrypted";
 
-/** Which networks must be able to reach this host, and the other one. */
-export interface Needs {
-  readonly here: readonly Kind[];
-  readonly there: readonly Kind[];
-}
-
-/** Sentences about ports of this host that are closed to the other one, and vice versa. */
-export interface Shut {
-  readonly here: readonly Phrase[];
-  readonly there: readonly Phrase[];
+/** A port of one host that is closed to the other. */
+export interface ShutOverlayPort {
+  readonly kind: OverlayKind;
+  /** Whether it is this host's. */
+  readonly isHere: boolean;
+  readonly phrase: Phrase;
 }
 
 /**
- * Returns which overlay ports are closed between this host and another, whose `name` is for messages: "manager 192.0.2.1". `ask` makes the
- * other host do the same.
+ * Returns which ports for these kinds of networks are closed between this host and another, whose `name` is for messages: "manager
+ * 192.0.2.1". `ask` makes the other host do the same. Null: one of the two can't find out.
  */
 export async function shutForOverlays(
   probing: OverlayProbing,
   own: string,
   other: OverlayPorts & { readonly name: string },
   word: string,
-  needs: Needs,
+  kinds: readonly OverlayKind[],
   ask: () => Promise<Heard>,
-): Promise<Shut> {
-  const heard = { here: new Set<number>(), there: new Set<number>() };
-  const missing = (): Shut => ({
-    here: needs.here.flatMap((kind) =>
-      shut(kind === "plain" ? probing.vxlanPort : probing.espPort, heard.here, `of this host is closed to ${other.name}`, own),
-    ),
-    there: needs.there.flatMap((kind) =>
-      shut(kind === "plain" ? other.vxlanPort : probing.espPort, heard.there, `of ${other.name} is closed to this host`, other.address),
-    ),
-  });
+): Promise<ShutOverlayPort[] | null> {
+  const portOf = (kind: OverlayKind, isHere: boolean): number =>
+    kind === "plain" ? (isHere ? probing : other).vxlanPort : probing.espPort;
+  let missing = [true, false].flatMap((isHere) => kinds.map((kind) => ({ kind, isHere, port: portOf(kind, isHere) })));
   // A host that was busy for a moment gets a second chance.
-  for (let tries = 2; tries > 0 && Object.values(missing()).flat().length > 0; tries--) {
+  for (let tries = 2; tries > 0 && missing.length > 0; tries--) {
     const [here, there] = await Promise.all([heardFrom(probing, own, other, word, true), ask()]);
-    if (here === null || !there.able) return { here: [], there: [] };
-    for (const port of here) heard.here.add(port);
-    for (const port of there.heard) heard.there.add(port);
+    if (here === null || !there.able) return null;
+    missing = missing.filter(({ isHere, port }) => !(isHere ? here : there.heard).includes(port));
   }
-  return missing();
+  return missing.map(({ kind, isHere, port }) => ({
+    kind,
+    isHere,
+    phrase: isHere
+      ? shut(kind, port, `of this host is closed to ${other.name}`, own)
+      : shut(kind, port, `of ${other.name} is closed to this host`, other.address),
+  }));
 }
 
 /**
@@ -151,13 +146,11 @@ export async function shutForRoaming(
     const [sent, { heard, able }] = await Promise.all([sendUntil(probing, what, answer), answer]);
     if (sent === null || !able || heard.includes(espPort)) return [];
   }
-  return shut(espPort, new Set(), `of ${name} is closed to this host`, address);
+  return [shut("encrypted", espPort, `of ${name} is closed to this host`, address)];
 }
 
-const shut = (port: number, heard: ReadonlySet<number>, whose: string, address: string): Phrase[] =>
-  heard.has(port)
-    ? []
-    : [say`UDP port ${port} ${whose}, but the cluster's networks need it: ${remedy`allow UDP to ${bracketed(address)}:${port}`}`];
+const shut = (kind: OverlayKind, port: number, whose: string, address: string): Phrase =>
+  say`UDP port ${port} ${whose}${kind === "plain" ? ", but unencrypted networks need it" : ""}: ${remedy`allow UDP to ${bracketed(address)}:${port}`}`;
 
 /** Why two hosts can't share a network; null: they can. */
 export function whyNoCommonFamily(own: readonly string[], manager: readonly string[]): string | null {

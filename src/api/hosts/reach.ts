@@ -1,5 +1,5 @@
 // Finds out, before a host joins, how it and a manager reach each other: at their own addresses or at public ones, and which ports are
-// closed. Those that the TCP fallback replaces only cause a warning. Nothing is stored until all is well.
+// closed. Those that the TCP fallback replaces only cause a note. Nothing is stored until all is well.
 
 import { randomBytes } from "node:crypto";
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
@@ -82,7 +82,8 @@ export async function findReach(request: ReachRequest, probing: OverlayProbing):
   const isRepeated = (reach.bypassed ?? []).length > 0 && isTranslated;
   // With a private address, it finds the manager's site by itself once its port is open.
   const mustRejoin = isTcpClosed && !isPrivateAddress(knocked.seen);
-  return { ...reach, bypassed: [...(isRepeated ? [] : knocked.shut), ...(reach.bypassed ?? []), ...(mustRejoin ? [JOIN_AGAIN] : [])] };
+  const bypassed = [...(isRepeated ? [] : knocked.shut), ...(reach.bypassed ?? []), ...(mustRejoin ? [JOIN_AGAIN] : [])];
+  return { ...reach, bypassed, ...(!isTranslated && { isWalled: true, hasPlain: !knocked.onlyEncrypted }) };
 }
 
 /** `bypassed` has the closed UDP ports for overlays. */
@@ -188,8 +189,6 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
   using direct = new Caller(placeOf({ address, clusterPort: port }), () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES).toString("hex");
   // Only ESP crosses a NAT, and only as replies.
-  const kinds = knocked.onlyEncrypted || isRoaming ? (["encrypted"] as const) : (["plain", "encrypted"] as const);
-  const needs = { here: isRoaming ? [] : kinds, there: kinds };
   const probe = isRoaming ? { publicProbe: { ports: [], listens: true } } : { vxlanPort: probing.vxlanPort };
   const name = `manager ${address}`;
   const ask = async () =>
@@ -204,11 +203,14 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
     const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask);
     return { shut: [], bypassed: closed.map((one) => render(one)), isRoaming };
   }
-  const { here, there } = await shutForOverlays(probing, own, { address, vxlanPort, name }, word, needs, ask);
+  const hasPlain = !knocked.onlyEncrypted;
+  const kinds = hasPlain ? (["plain", "encrypted"] as const) : (["encrypted"] as const);
+  const closed = (await shutForOverlays(probing, own, { address, vxlanPort, name }, word, kinds, ask)) ?? [];
+  const textsOf = (wanted: string): string[] => closed.flatMap(({ kind, phrase }) => (kind === wanted ? render(phrase) : []));
   // Without a NAT, the manager connects from an address that it has in the cluster.
   const [translated] = knocked.addresses.some((one) => callers.has(one)) ? [] : callers;
-  if (here.length === 0 || translated === undefined)
-    return { shut: [], bypassed: [...here, ...there].map((one) => render(one)), isRoaming };
+  if (translated === undefined || !closed.some(({ isHere }) => isHere))
+    return { shut: [], bypassed: textsOf("encrypted"), shutPlain: textsOf("plain"), hasPlain, isRoaming };
   const nat = `the manager connects from ${translated}, but the cluster has it at ${address}: it is behind a NAT, which unencrypted overlays can't cross. Join with --roaming, and use encrypted networks`;
   return { shut: [nat], isRoaming };
 }

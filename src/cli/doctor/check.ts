@@ -78,6 +78,8 @@ export interface ClusterHost {
   readonly clusterPort: number;
   /** Whether it is in another private network, and the address is its public one. */
   readonly isElsewhere?: boolean;
+  /** Whether it is ready, and this host accepts no connections. Such a host only needs the daemon's connection to a manager. */
+  readonly isOptional?: boolean;
 }
 
 export interface Overlay {

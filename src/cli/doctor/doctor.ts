@@ -151,14 +151,16 @@ async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__
   const excused = all.flatMap(({ name, state, mayBeAbsent }) => (state !== "ready" && (mayBeAbsent || isAccepted(name)) ? name : []));
   const nodes = all.filter(({ name }) => !excused.includes(name));
   const isCallable = (address: string): boolean => underlay.some((own) => isIpv6(own.address) === isIpv6(address));
+  const isRoaming = all.some(({ self, roaming }) => self && roaming);
+  const optional = (state: string): Pick<ClusterHost, "isOptional"> => ({ isOptional: isRoaming && state === "ready" });
   const near = nodes.filter(({ self, roaming, elsewhere, way }) => !self && !roaming && !elsewhere && way?.kind !== "relayed");
-  const members = near.flatMap(({ name, addresses, vxlanPort: port, clusterPort, joinedAt: createdAt }): (Peer & ClusterHost)[] => {
+  const members = near.flatMap(({ name, state, addresses, vxlanPort: port, clusterPort, joinedAt: createdAt }): (Peer & ClusterHost)[] => {
     const address = addresses.find(isCallable);
-    return address === undefined ? [] : [{ name, address, port, clusterPort, createdAt }];
+    return address === undefined ? [] : [{ name, address, port, clusterPort, createdAt, ...optional(state) }];
   });
-  const distant = nodes.flatMap(({ name, elsewhere, publicAddress: outside }): ClusterHost[] =>
+  const distant = nodes.flatMap(({ name, state, elsewhere, publicAddress: outside }): ClusterHost[] =>
     elsewhere && outside !== null && isCallable(outside.address)
-      ? [{ name, address: outside.address, clusterPort: outside.clusterPort, isElsewhere: true }]
+      ? [{ name, address: outside.address, clusterPort: outside.clusterPort, isElsewhere: true, ...optional(state) }]
       : [],
   );
   return { members, distant, excused };

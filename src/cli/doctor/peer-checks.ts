@@ -2,7 +2,8 @@
 // each.
 //
 // VXLAN has no answers. So a peer's firewall is found from here only if it rejects packets; a firewall that drops them silently is found by
-// `weft doctor` on the peer, which reads the rules there.
+// `weft doctor` on the peer, which reads the rules there. That is only for static peers: between the hosts of a cluster, the daemon knows
+// which UDP ports are in use and whether they work, and its diagnostics say so.
 
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
 import { systemTimers, within } from "../../base/clock.ts";
@@ -40,8 +41,8 @@ const FIRST_HEARD_MS = 60_000;
 const WIDEN = "for more throughput, raise the MTU on the path";
 
 export const PEER_CHECKS: readonly Check[] = [
-  { name: "port of this host", run: ofPeers(ownPort) },
-  { name: "ports of peers", run: ofPeers(ports) },
+  { name: "port of this host", run: ofStaticPeers(ownPort) },
+  { name: "ports of peers", run: ofStaticPeers(ports) },
   { name: "second ports", run: ofPeers(secondPorts) },
   { name: "cluster's port", run: ofPeers(clusterPorts) },
   { name: "paths to peers", run: ofPeers(paths) },
@@ -55,6 +56,17 @@ function ofPeers(check: PeerCheck): Check["run"] {
     daemon instanceof WeftError || daemon.peers.length + daemon.hosts.length === 0 ? null : await check(daemon, host);
 }
 
+/** Hides the hosts of the cluster from the check. */
+function ofStaticPeers(check: PeerCheck): Check["run"] {
+  return ofPeers(async (answers, host) => {
+    const isStatic = ({ address }: { readonly address: string }): boolean => !answers.hosts.some((one) => one.address === address);
+    const peers = answers.peers.filter(isStatic);
+    const overlays = answers.overlays.map((overlay) => ({ ...overlay, peers: overlay.peers.filter(isStatic) }));
+    const keyed = answers.keyed.filter(({ node }) => node === "");
+    return peers.length === 0 ? null : await check({ ...answers, peers, overlays, keyed }, host);
+  });
+}
+
 // ── ports ──
 
 interface Door {
@@ -64,17 +76,18 @@ interface Door {
 }
 
 async function ports(answers: Answers, host: HostAccess): Promise<Finding[]> {
-  const doors = new Map(doorsOf(answers).map((door) => [`${door.address} ${door.port}`, door]));
+  const doors = new Map(doorsOf(answers, host.nowMs).map((door) => [`${door.address} ${door.port}`, door]));
   const found = await Promise.all(
     [...doors.values()].map(async (door) => shut(answers, door, await host.sendProbe(door.address, door.port, door.datagram))),
   );
   return found.flat();
 }
 
-/** The peers that get unencrypted VXLAN. Before there are overlays, that may be all of them. */
+/** The peers that get unencrypted VXLAN. Before there are overlays, these are the peers without a key. */
 function plainPeers(answers: Answers): readonly { readonly address: string; readonly port: number }[] {
-  const { peers, overlays } = answers;
-  const plain = overlays.length === 0 ? peers : overlays.filter(({ encrypted }) => !encrypted).flatMap((overlay) => overlay.peers);
+  const { peers, overlays, keyed } = answers;
+  const keyless = peers.filter((peer) => !keyed.some(({ address }) => address === peer.address));
+  const plain = overlays.length === 0 ? keyless : overlays.filter(({ encrypted }) => !encrypted).flatMap((overlay) => overlay.peers);
   return plain.filter(({ address }) => !isBehindNat(answers, address));
 }
 
@@ -104,9 +117,12 @@ async function ownPort(answers: Answers, host: HostAccess): Promise<Finding[] | 
   return [...found.values()];
 }
 
-/** The ports where peers receive overlay traffic. */
-function doorsOf(answers: Answers): Door[] {
-  const direct = answers.keyed.filter(({ address, espRemote }) => espRemote === espDoor(address));
+/**
+ * The ports where peers receive overlay traffic. ESP's is only tried to explain a silence, because a stateful firewall may reject the probe
+ * and let the traffic in.
+ */
+function doorsOf(answers: Answers, nowMs: number): Door[] {
+  const direct = answers.keyed.filter((peer) => peer.espRemote === espDoor(peer.address) && silentPeer(peer, nowMs) !== null);
   return [
     ...plainPeers(answers).map(({ address, port }) => ({ address, port, datagram: EMPTY_VXLAN })),
     ...direct.map(({ address }) => ({ address, port: ESP_UDP_PORT, datagram: NAT_KEEPALIVE })),
@@ -151,11 +167,14 @@ async function secondPorts({ info, peers, hosts }: Answers): Promise<Finding[] |
 async function clusterPorts({ hosts }: Answers, host: HostAccess): Promise<Finding[] | null> {
   if (hosts.length === 0) return null;
   const found = await Promise.all(
-    hosts.map(async ({ name, address, clusterPort: port, isElsewhere }) => {
+    hosts.map(async ({ name, address, clusterPort: port, isElsewhere, isOptional }) => {
       const reason = await host.connect(address, port);
       if (reason === null) return [];
+      const closed = `TCP port ${port} of host ${name} (${address}) can't be reached (${reason})`;
+      if (isOptional)
+        return [note(`${closed}, but this host works without it`, "open it if traffic to that host is relayed, and too slow")];
       const rule = `${isIpv6(address) ? "ip6tables" : "iptables"} -I INPUT -p tcp --dport ${port} -j ACCEPT`;
-      const text = `TCP port ${port} of host ${name} (${address}) can't be reached (${reason}), so the two hosts can't exchange cluster updates`;
+      const text = `${closed}, so the two hosts can't exchange cluster updates`;
       const remedy = isElsewhere
         ? "allow the port inbound in its security group or forward it on its router, and allow it outbound on this host"
         : `open the port there or on the path: \`${rule}\``;

@@ -17,6 +17,7 @@ import { Nft } from "../../nat/nft.ts";
 import { sampleRulesets } from "../../nat/sample-rules.ts";
 import { shutPort } from "../../nat/shut-port.ts";
 import { type Firewalls, firewallsOf, readLegacyTables, readOnce } from "../../nat/walker/firewalls.ts";
+import { interfaceWith } from "../../net/own-addresses.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { isDockerRunning, whyDockerIsHidden } from "../../netns/dockerd.ts";
 import { checkPrivileges, checkTun, probes, underlayMtu } from "../../netns/host.ts";
@@ -100,7 +101,7 @@ function portFinder(): HostAccess["shutPort"] {
   return async (datagram) => {
     firewalls ??= firewallsOf(list, await readLegacyTables(hostIptables));
     // Without nftables there are no rules.
-    return shutPort(datagram, firewalls).catch(() => null);
+    return shutPort({ ...datagram, interfaceName: interfaceWith(datagram.to) }, firewalls).catch(() => null);
   };
 }
 

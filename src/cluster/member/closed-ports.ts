@@ -1,7 +1,8 @@
-// Finds ports for overlays that are closed between this host and others, as by a security group that was made or tightened after they
-// joined. VXLAN and ESP give no answers, so the two hosts send a word to each other's ports (src/api/hosts/overlay-probe.ts).
+// Finds out whether VXLAN's port is closed between this host and others, as by a security group that was made or tightened after they
+// joined. VXLAN gives no answers, so the two hosts send a word to each other's ports (src/api/hosts/overlay-probe.ts). Encrypted networks
+// need no such test, because their paths have pings (../tcp-fallback/diagnostics.ts).
 //
-// Each host tries one other at a time, and only those that it has networks in common with. So the traffic of a host doesn't grow with the
+// Each host tries one other at a time, and only those that share an unencrypted network with it. So its traffic doesn't grow with the
 // cluster. While all ports are open, it tests two hosts a minute: a firewall that closes a port closes it for most of the others too.
 
 import type { Clock, Timers } from "../../base/clock.ts";
@@ -10,9 +11,8 @@ import type { Said } from "../../base/phrase.ts";
 import { type Diagnostic, diagnostic } from "../../diagnostics/diagnostic.ts";
 import { overlayAddress } from "../node-places.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
-import { isSameSite, isStationary } from "../sites.ts";
-import { SLOWER_MEANWHILE } from "../tcp-fallback/diagnostics.ts";
-import type { ClusterWire, PortsRequest } from "../wire.ts";
+import { isStationary } from "../sites.ts";
+import type { ClusterWire } from "../wire.ts";
 import { endsWith, hostsToTest, needsOf, type OverlayPeers, usesPlainVxlan } from "./overlay-peers.ts";
 
 export interface ClosedPortsOptions extends OverlayPeers {
@@ -57,15 +57,14 @@ export class ClosedPorts {
   }
 
   async #look(): Promise<void> {
-    for (const id of this.#tested.keys()) if (!this.#options.replica.nodes.has(id)) this.#tested.delete(id);
+    for (const id of this.#tested.keys()) if (!this.#sharesPlain(this.#options.replica.nodes.get(id))) this.#tested.delete(id);
     if (this.#allowed < QUICK_TESTS) this.#allowed += LOOK_MS / ROUTINE_MS;
-    const shutOf = ({ id }: NodeRow): readonly Said[] => this.#tested.get(id)?.shut ?? [];
     const isRoutineDue = this.#allowed >= 1;
     if (!isRoutineDue && [...this.#tested.values()].every(({ shut }) => shut.length === 0)) return;
     const due = this.#due(({ shut }) => (shut.length > 0 ? SHUT_AGAIN_MS : AGAIN_MS));
-    const next = due.find((node) => isRoutineDue || shutOf(node).length > 0);
+    const next = due.find((node) => isRoutineDue || this.#shutWith(node).length > 0);
     if (next === undefined) return;
-    const known = shutOf(next);
+    const known = this.#shutWith(next);
     if (known.length === 0) this.#allowed--;
     const first = await this.#ask(next);
     // No warning should appear because a host was busy for a few seconds.
@@ -73,6 +72,8 @@ export class ClosedPorts {
     this.#note(next, shut);
     // The same firewall may be in front of any other host.
     if (known.length === 0 && shut.length > 0) this.#allowed = Math.max(this.#allowed, this.#options.replica.nodes.size);
+    // And it may have been opened for all of them.
+    if (shut.length < known.length) await this.#testAtOnce(this.#due(() => 0).filter((node) => this.#shutWith(node).length > 0));
   }
 
   async end(): Promise<void> {
@@ -82,36 +83,43 @@ export class ClosedPorts {
   /** Tests the ports of other hosts now, because a user is waiting. */
   async all(): Promise<void> {
     if (this.#options.wire.findShut === undefined) return;
-    const asked = this.#due(() => 0).slice(0, AT_ONCE);
-    this.#all ??= Promise.all(asked.map(async (node) => this.#note(node, await this.#ask(node)))).finally(() => {
+    const isShut = (node: NodeRow): number => Number(this.#shutWith(node).length > 0);
+    // The user may just have followed a warning's advice.
+    const due = this.#due(() => 0).sort((one, other) => isShut(other) - isShut(one));
+    this.#all ??= this.#testAtOnce(due).finally(() => {
       this.#all = null;
     });
     await this.#all;
+  }
+
+  /** Only tests the first of them. */
+  async #testAtOnce(nodes: readonly NodeRow[]): Promise<void> {
+    await Promise.all(nodes.slice(0, AT_ONCE).map(async (node) => this.#note(node, await this.#ask(node))));
   }
 
   /** Reads this host's own firewall, because the probes need another host, and can't name a command. */
   async readFirewall(): Promise<void> {
     const { wire, replica, self, addresses } = this.#options;
     const [here, others] = [replica.nodes.get(self), [...replica.nodes.values()].filter(({ id }) => id !== self)];
-    const own = addresses.find((one) => others.some((node) => overlayAddress([one], node.addresses) !== null)) ?? addresses[0]!;
-    const plain = others.flatMap((node) => (this.#needs(node)?.plain ? (overlayAddress([own], node.addresses) ?? []) : []));
+    const used = addresses.filter((own) => others.some((node) => overlayAddress(node.addresses, addresses) === own));
+    const plain = others.flatMap((node) => (this.#sharesPlain(node) ? (overlayAddress(addresses, node.addresses) ?? []) : []));
     const mayJoin = others.length === 0 && [...replica.networks.values()].some(usesPlainVxlan);
-    this.#shutHere = (here && isStationary(here) && (await wire.findShutHere?.(own, mayJoin ? undefined : plain))) || [];
+    const own = used.length > 0 ? used : addresses;
+    this.#shutHere = (here && isStationary(here) && (await wire.findShutHere?.(own, mayJoin ? "neighbours" : plain))) || [];
   }
 
-  /** What is closed between this host and others. `overTcp`: the hosts that encrypted traffic reaches by the TCP fallback. */
-  warnings(overTcp: readonly NodeRow[]): readonly Diagnostic[] {
+  /** What is closed between this host and others, and by its own firewall. */
+  diagnostics(): readonly Diagnostic[] {
     const distances = this.#options.distances();
     const near = [...this.#options.replica.nodes.values()].filter(({ id }) => distances.get(id) !== Number.POSITIVE_INFINITY);
     const closed = diagnostic("cluster-port-closed");
-    const ofHost = (node: NodeRow): Diagnostic[] =>
-      this.shutWith(node).map((one) => (overTcp.includes(node) ? closed`${one}. ${SLOWER_MEANWHILE}` : closed`${one}`));
-    return [...near.flatMap(ofHost), ...this.#shutHere];
+    return [...near.flatMap((node) => this.#shutWith(node).map((one) => closed`${one}`)), ...this.#shutHere];
   }
 
   /** What the last test has found, in sentences. */
-  shutWith(node: NodeRow): readonly Said[] {
-    return this.#needs(node) === null ? [] : (this.#tested.get(node.id)?.shut ?? []);
+  #shutWith(node: NodeRow): readonly Said[] {
+    const shut = this.#tested.get(node.id)?.shut ?? [];
+    return shut.length > 0 && this.#sharesPlain(node) ? shut : [];
   }
 
   /** The hosts whose last test is old enough. */
@@ -122,25 +130,22 @@ export class ClosedPorts {
     const nowMs = clock.monotonicMs();
     const isOld = (node: NodeRow): boolean => {
       const last = this.#tested.get(node.id);
-      return (last === undefined || nowMs - last.atMs >= ageMs(last)) && this.#needs(node) !== null;
+      return (last === undefined || nowMs - last.atMs >= ageMs(last)) && this.#sharesPlain(node);
     };
     return hostsToTest(this.#options, isOld, (node) => this.#tested.get(node)?.atMs);
   }
 
-  /** Between sites, only public addresses need open ports. */
-  #needs(node: NodeRow): PortsRequest["needs"] | null {
-    const here = this.#options.replica.nodes.get(this.#options.self);
-    const hasPorts = here === undefined || isSameSite(here, node) || (here.public ?? node.public) !== undefined;
-    return hasPorts ? needsOf(this.#options, node) : null;
+  #sharesPlain(node: NodeRow | undefined): boolean {
+    return node !== undefined && needsOf(this.#options, node)?.plain === true;
   }
 
   #note({ id }: NodeRow, shut: readonly Said[]): void {
     this.#tested.set(id, { atMs: this.#options.clock.monotonicMs(), shut });
   }
 
+  /** A test without a result leaves the last one in force. */
   async #ask(node: NodeRow): Promise<readonly Said[]> {
-    const [ends, needs] = [endsWith(this.#options, node), this.#needs(node)];
-    if (ends === null || needs === null) return [];
-    return (await this.#options.wire.findShut!({ ...ends, needs }).catch(() => null)) ?? [];
+    const ends = endsWith(this.#options, node);
+    return (ends && (await this.#options.wire.findShut!(ends).catch(() => null))) ?? this.#shutWith(node);
   }
 }

@@ -41,7 +41,7 @@ export class ClusterPort {
   readonly espStreams: Streams;
   /** Null: the port isn't open. */
   liveness: Liveness | null = null;
-  /** Which overlay ports are closed between this host and others. Null: this host's port isn't open. */
+  /** Which ports are closed between this host and others. Null: this host's port isn't open. */
   overlays: ClosedPorts | null = null;
   /** Null: this host's port isn't open. */
   pathMtus: PathMtus | null = null;

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timers } from "../../base/clock.ts";
 import { nextGeneration } from "../../base/generation.ts";
 import type { Logger } from "../../base/log.ts";
-import { command, type Diagnostic, diagnostic, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
+import { command, type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
 import { Gossip, type MemberView } from "../../gossip/gossip.ts";
 import type { GossipMember } from "../../gossip/members.ts";
 import type { Ring } from "../../gossip/seal.ts";
@@ -23,7 +23,7 @@ import type { Replica, ReplicaChanges } from "../replica.ts";
 import type { NodeId, NodeRow, RingRow } from "../rows.ts";
 import { callAddresses, isAtOwnAddresses, isStationary, locationOf } from "../sites.ts";
 import { generationIn, generationOf, stampOf } from "../store-id.ts";
-import { isFixable } from "../tcp-fallback/diagnostics.ts";
+import type { TcpFallbackUse } from "../tcp-fallback/diagnostics.ts";
 import type { Streams } from "../tcp-fallback/streams.ts";
 import type { DatagramSocket, ProbeWire } from "../wire.ts";
 import { absenceWarnings } from "./absence.ts";
@@ -317,7 +317,7 @@ export class Liveness {
   }
 
   #view(member: MemberView, paths: ReadonlyMap<NodeId, HostPath>, iso: (ms: number) => string): Seen {
-    const { number, sinceMs, viaTcpOnly, viaOthersOnly } = member;
+    const { number, sinceMs, viaOthersOnly } = member;
     const node = this.#byNumber.get(number);
     const name = node?.name ?? String(number);
     const encrypted = this.#encryptedPath(member, paths);
@@ -325,10 +325,10 @@ export class Liveness {
     const path = state === "unknown" ? null : this.#pathOf(member, encrypted);
     const roundTripMs = member.roundTripMs ?? (path === null || path.kind === "none" ? null : path.roundTripMs);
     const [outside] = node === undefined || isAtOwnAddresses(node, this.#self) ? [] : callAddresses(node, this.#self);
-    const allow = (protocols: string): Phrase =>
+    const allow =
       outside === undefined
-        ? remedy`allow ${protocols} port ${this.#options.port} between it and this host, in both directions`
-        : remedy`allow inbound ${protocols} port ${outside.clusterPort} at its public address ${outside.address}`;
+        ? remedy`allow TCP and UDP port ${this.#options.port} between it and this host, in both directions`
+        : remedy`allow inbound TCP and UDP port ${outside.clusterPort} at its public address ${outside.address}`;
     const unreachable = diagnostic("host-unreachable", name);
     const warnings =
       node !== undefined && isLost(node)
@@ -336,23 +336,23 @@ export class Liveness {
             unreachable`another host now uses the address of host ${name}: ${remedy`start ${name}, which then announces its new address. If it is gone for good, run ${command(`weft node rm --force ${name}`)}`}`,
           ]
         : viaOthersOnly && !leads(encrypted) && !this.#isRoaming
-          ? [unreachable`host ${name} answers other hosts, but not this one: ${allow("TCP and UDP")}`]
-          : viaTcpOnly && this.#isFixable(node)
-            ? [unreachable`host ${name} only answers over TCP: ${allow("UDP")}`]
-            : [];
+          ? [unreachable`host ${name} answers other hosts, but not this one: ${allow}`]
+          : [];
     const ofPath = pathWarnings(this.#knownPath(member, encrypted));
     const ofAbsence = node === undefined ? [] : absenceWarnings(node, state, this.#options.replica.managers.size);
     return { state, since: iso(sinceMs), roundTripMs, path, warnings: node?.isShortLived ? [] : [...warnings, ...ofAbsence, ...ofPath] };
   }
 
-  #isFixable(node: NodeRow | undefined): boolean {
-    return node === undefined || this.#self === undefined || isFixable(this.#self, this.#options.self.roams === true, node);
-  }
-
-  /** The hosts to which ESP goes directly, but over TCP. */
-  hostsOverTcp(): NodeRow[] {
-    const { paths, replica } = this.#options;
-    return [...paths()].flatMap(([id, path]) => (path.kind === "direct" && path.overTcp ? (replica.nodes.get(id) ?? []) : []));
+  /** What goes directly, but over TCP, to each live host. */
+  tcpFallbackUses(): TcpFallbackUse[] {
+    const paths = this.#options.paths();
+    return (this.#gossip?.members() ?? []).flatMap(({ number, state, viaTcpOnly: hasGossip }) => {
+      const host = this.#byNumber.get(number);
+      if (host === undefined || state === "dead") return [];
+      const path = paths.get(host.id);
+      const tcpCause = path?.kind === "direct" ? path.tcpCause : undefined;
+      return tcpCause === undefined && !hasGossip ? [] : { host, tcpCause, hasGossip };
+    });
   }
 
   /** How far away the other hosts are, in milliseconds; infinite if they are down or can't be reached from here. */

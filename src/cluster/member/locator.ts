@@ -174,7 +174,8 @@ export class Locator {
       .map(({ node }) => node);
   }
 
-  async #findPublic(others: readonly NodeRow[], isFull: boolean): Promise<PublicAddress | undefined> {
+  /** `mayWarn`: whether an earlier call has failed too. A single one may have met a busy host. */
+  async #findPublic(others: readonly NodeRow[], isFull: boolean, mayWarn = this.warning !== null): Promise<PublicAddress | undefined> {
     const { self, located, wire, clock, isManager } = this.#options;
     const { addresses, advertised, location } = self();
     const known = location?.public;
@@ -200,6 +201,7 @@ export class Locator {
     }
     // A laptop that has moved on is like any other host behind a NAT.
     if (known === undefined || (seen !== known.address && !isManager() && advertised === undefined)) return undefined;
+    if (!mayWarn) return await this.#findPublic(others, isFull, true);
     const now = seen === known.address || isPlain || !this.#isOutside(seen) ? known : at(seen);
     const clusterPortClosed = diagnostic("cluster-port-closed");
     this.warning = clusterPortClosed`inbound TCP port ${now.clusterPort} of this host's public address ${now.address} is closed to host ${witness}: ${remedy`allow it in the security group or firewall, or forward it on the router to port ${located().clusterPort} of ${addresses[0]!}`}`;

@@ -25,7 +25,7 @@ export const usesPlainVxlan = (network: Pick<NetworkRecord, "driver" | "options"
   ["overlay", "routed"].includes(network.driver) && !isEncrypted(network);
 
 /** Returns which networks this host shares with another. Null: none. */
-export function needsOf({ replica, self }: OverlayPeers, node: NodeRow): PortsRequest["needs"] | null {
+export function needsOf({ replica, self }: OverlayPeers, node: NodeRow): { readonly encrypted: boolean; readonly plain: boolean } | null {
   const needs = { encrypted: false, plain: false };
   for (const network of replica.networks.values()) {
     const nodes = replica.hostsOn(network.id);
@@ -39,7 +39,7 @@ export function needsOf({ replica, self }: OverlayPeers, node: NodeRow): PortsRe
 }
 
 /** Returns null if this host can't connect to the other. */
-export function endsWith({ addresses, identity, replica, self }: OverlayPeers, node: NodeRow): Omit<PortsRequest, "needs"> | null {
+export function endsWith({ addresses, identity, replica, self }: OverlayPeers, node: NodeRow): PortsRequest | null {
   const here = replica.nodes.get(self);
   const [place] = nearFamilyFirst(placesOf(node, here), addresses);
   if (place === undefined) return null;

@@ -1,41 +1,47 @@
-// How users learn that encrypted traffic uses the TCP fallback: by a warning where somebody can open the port, and otherwise by a note.
+// How users learn that traffic uses the TCP fallback. It works, so that is always a note. The pings of the encrypted path and of failure
+// detection are the only evidence, so a note never names a port that these get through.
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
-import { type Diagnostic, diagnostic, remedy } from "../../diagnostics/diagnostic.ts";
-import { namesOf } from "../host-path.ts";
+import { compareText } from "../../base/text.ts";
+import { type Diagnostic, diagnostic, type Phrase, remedy } from "../../diagnostics/diagnostic.ts";
+import type { TcpCause } from "../../net/stream-address.ts";
+import { namesOf, tcpReason } from "../host-path.ts";
 import type { NodeRow } from "../rows.ts";
 import { isStationary } from "../sites.ts";
 
-/** Follows the remedy for a closed port. */
-export const SLOWER_MEANWHILE = "Meanwhile, encrypted traffic uses TCP, which is slower";
-
+/** What goes over TCP between this host and another. */
 export interface TcpFallbackUse {
-  readonly self: NodeRow;
-  /** Whether this host has joined with --roaming. */
-  readonly roams: boolean;
-  /** The hosts to which ESP goes over TCP. */
-  readonly hosts: readonly NodeRow[];
-  /** Reports whether another warning names the ports that are closed between the two. */
-  readonly hasWarning: (host: NodeRow) => boolean;
+  readonly host: NodeRow;
+  /** Why encrypted traffic does. Undefined: it doesn't. */
+  readonly tcpCause: TcpCause | undefined;
+  /** Whether failure detection does. */
+  readonly hasGossip: boolean;
 }
 
-/** Reports whether a blocked path is the user's to fix, as between servers. A laptop can't change the network that it is in. */
-export const isFixable = (self: NodeRow, roams: boolean, host: NodeRow): boolean =>
-  !roams && [self, host].every((one) => isStationary(one) && !one.isShortLived);
+/** Reports whether a user can open the host's ports. A laptop can't change the network that it is in. */
+const isServer = (host: NodeRow): boolean => isStationary(host) && !host.isShortLived;
 
-export function tcpFallbackDiagnostics({ self, roams, hosts, hasWarning }: TcpFallbackUse): {
-  warnings: Diagnostic[];
-  notes: Diagnostic[];
-} {
-  const closed = hosts.filter((host) => isFixable(self, roams, host) && !hasWarning(host));
-  const noted = hosts.filter((host) => !isFixable(self, roams, host));
-  const warning = (): Diagnostic =>
-    diagnostic(
-      "cluster-port-closed",
-    )`UDP port ${ESP_UDP_PORT} is closed between this host and ${namesOf(closed)}: ${remedy`allow it in the security groups or firewalls on both sides. ${SLOWER_MEANWHILE}`}`;
-  const note = (): Diagnostic =>
-    diagnostic(
-      "traffic-over-tcp",
-      noted[0]!.name,
-    )`encrypted traffic with ${namesOf(noted)} uses TCP, which is slower, because UDP port ${ESP_UDP_PORT} is blocked`;
-  return { warnings: closed.length === 0 ? [] : [warning()], notes: noted.length === 0 ? [] : [note()] };
+const toAllow = (ports: readonly number[]): Phrase =>
+  remedy`allow UDP port ${ports.join(" and UDP port ")} in the security groups and firewalls on both sides, unless TCP is enough`;
+
+/** Returns one note for each group of hosts with the same reason. `roams`: whether this host has joined with --roaming. */
+export function tcpFallbackNotes(self: NodeRow, roams: boolean, uses: readonly TcpFallbackUse[]): Diagnostic[] {
+  const noted = uses.flatMap(({ host, tcpCause, hasGossip }) => {
+    const isFixable = !roams && isServer(self) && isServer(host);
+    // A busy host loses a round now and then, and the pair is back on UDP a few seconds later.
+    const cause = tcpCause === "untested" ? undefined : tcpCause;
+    const gossipPorts = hasGossip && isFixable ? [...new Set([self.clusterPort, host.clusterPort])] : [];
+    const ports = [...(cause === "blocked" && isFixable ? [ESP_UDP_PORT] : []), ...gossipPorts];
+    return cause === undefined && ports.length === 0 ? [] : { name: host.name, cause, ports };
+  });
+  // The first host is the note's subject, which users accept and monitors track.
+  noted.sort((one, other) => compareText(one.name, other.name));
+  return Array.from(Map.groupBy(noted, ({ cause, ports }) => `${cause} ${ports}`).values(), (hosts) => {
+    const { name, cause, ports } = hosts[0]!;
+    const text =
+      cause === undefined
+        ? `failure detection with ${namesOf(hosts)} uses TCP, because its pings over UDP get no answer`
+        : `encrypted traffic with ${namesOf(hosts)} uses TCP, which is slower, because ${tcpReason({ tcpCause: cause })}`;
+    const note = diagnostic("traffic-over-tcp", name);
+    return ports.length === 0 ? note`${text}` : note`${text}: ${toAllow(ports)}`;
+  });
 }

@@ -85,7 +85,7 @@ export class PathSearch {
   /** Null: no search is running. */
   get path(): PeerPath | null {
     const stream = this.#tcp?.chosen;
-    if (stream) return { kind: "direct", roundTripMs: stream.roundTripMs, overTcp: true };
+    if (stream) return { kind: "direct", roundTripMs: stream.roundTripMs, overTcp: true, tcpCause: this.#tcp!.cause };
     const paths = this.#paths;
     if (paths === null) return null;
     const { chosen } = paths;
@@ -93,7 +93,7 @@ export class PathSearch {
     const { relay, roundTripMs } = chosen;
     if (relay === null) return { kind: "direct", roundTripMs };
     const relayed = { kind: "relayed", by: relay, roundTripMs } as const;
-    if (isStreamAddress(chosen.place.address)) return { ...relayed, reason: "UDP is blocked", overTcp: true };
+    if (isStreamAddress(chosen.place.address)) return { ...relayed, reason: "this host only uses TCP to the relay", overTcp: true };
     return { ...relayed, reason: this.#whyRelayed(paths) };
   }
 

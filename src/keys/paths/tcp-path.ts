@@ -7,7 +7,7 @@
 // A ping needs both directions, so both hosts come to the same result, even if only one direction is blocked. Each time that UDP fails
 // soon after its return, it has to answer twice as many pings. So a lossy path ends up on TCP, and doesn't flap.
 import type { SocketAddress } from "../../net/socket-address.ts";
-import { isStreamAddress } from "../../net/stream-address.ts";
+import { isStreamAddress, type TcpCause } from "../../net/stream-address.ts";
 import { isNowhere, isSameRemote } from "./liveness.ts";
 import { Candidate, type Outgoing } from "./paths.ts";
 
@@ -50,6 +50,8 @@ export class TcpPath {
   #number: number;
   /** Rounds of this test so far. */
   #rounds = 0;
+  /** The last of them in which UDP has answered. 0: none. */
+  #udpHeardRound = 0;
   /** For how many rounds this test only uses UDP. */
   #udpOnlyRounds = 1;
   /** Whether the peer hadn't answered yet when this test began. */
@@ -76,6 +78,12 @@ export class TcpPath {
     return this.#state === "tcp" ? this.#stream : null;
   }
 
+  /** Why ESP uses the stream. The last round may still get its answer, so it doesn't count as lost. */
+  get cause(): TcpCause {
+    if (this.#rounds - this.#udpHeardRound > LOST_ROUNDS) return "blocked";
+    return this.#udpHeardRound === 0 ? "untested" : "recovering";
+  }
+
   /** Whether the next round needs the stream. */
   needsStream({ isHeard }: Round): boolean {
     return this.#state === "tcp" || (this.#state === "testing" && (this.#rounds >= this.#udpOnlyRounds || !isHeard));
@@ -86,6 +94,7 @@ export class TcpPath {
     if (!this.isOver) return;
     this.#state = "testing";
     this.#rounds = 0;
+    this.#udpHeardRound = 0;
     this.#udpOnlyRounds = 1;
     this.#isAtStart = false;
     this.#roundMs = Number.NEGATIVE_INFINITY;
@@ -175,6 +184,7 @@ export class TcpPath {
     const { round, target } = ping;
     target.streak = round === target.answeredRound + 1 ? target.streak + 1 : 1;
     target.answeredRound = round;
+    this.#udpHeardRound = Math.max(this.#udpHeardRound, round);
     if (this.#state === "tcp" && target.streak < this.#proofPings) return;
     if (this.#state === "tcp") this.#returnedMs = nowMs;
     this.#state = "over";

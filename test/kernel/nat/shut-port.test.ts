@@ -25,6 +25,7 @@ const OPEN: [string, string][] = [
   ["all of UDP", inet(`${drops} meta l4proto udp accept;`)],
   ["the peers' networks", inet(`${drops} ip saddr 192.0.2.0/24 accept; ip6 saddr 2001:db8::/32 accept;`)],
   ["an interface, which may be the one", inet(`${drops} iifname "eth1" accept;`)],
+  ["untracked packets", inet(`${drops} ct state untracked udp dport 4789 accept;`)],
   ["what isn't known", inet(`${drops} meta mark 0x7 accept;`)],
   ["a verdict map that may lead anywhere", inet(`${drops} udp dport vmap { 4789 : accept };`)],
   [
@@ -58,6 +59,7 @@ const SHUT: [string, string, (string | undefined)[]][] = [
     [insert, insert],
   ],
   ["a policy, to which a set leads back", inet(`${drops} jump more;`, RETURNS), [insert, insert]],
+  ["a policy, beside Docker's bridges", inet(`${drops} iifname { "docker0", "br-0123456789ab" } accept;`), [insert, insert]],
   ["a last rule", inet(`${accepts} udp dport 53 accept; counter reject;`), [insert, insert]],
   ["the port", inet(`${accepts} udp dport 4789 drop;`), [insert, insert]],
   ["one family", inet(`${accepts} meta nfproto ipv6 drop;`), [undefined, insert]],
@@ -87,4 +89,31 @@ it("tells TCP from UDP, and counts a port as open for an unknown host if it is o
     expect(await shutPort({ ...packet, from }, listed())).toBeNull();
     expect(await shutPort({ ...packet, from: `${from}0` }, listed())).not.toBeNull();
   }
+});
+
+it("only counts the rules for the interface where the packet arrives", async () => {
+  nft(`flush ruleset\n${inet(`${drops} iifname "tailscale0" accept;`)}`);
+  for (const packet of PACKETS) {
+    expect(await shutPort({ ...packet, interfaceName: "eth0" }, listed())).toMatchObject({ command: insert });
+    expect(await shutPort({ ...packet, interfaceName: "tailscale0" }, listed())).toBeNull();
+  }
+});
+
+const zoneChains = (name: string): string =>
+  `chain filter_IN_${name}_allow { }; chain filter_IN_${name} { jump filter_IN_${name}_allow; };`;
+/** From firewalld 2.0 on, the rule that rejects is outside the zone's chain. */
+const ZONES = `table inet firewalld { ${["public", "internal", "work", "policy_late"].map(zoneChains).join(" ")}
+  chain filter_INPUT { type filter hook input priority 10; policy accept
+    ip saddr 198.51.100.0/24 jump filter_IN_work; ip saddr 198.51.100.0/24 reject
+    iifname "eth1" jump filter_IN_internal; iifname "eth1" jump filter_IN_policy_late; iifname "eth1" reject
+    jump filter_IN_public; reject; }; }`;
+
+it.each([
+  ["public", { interfaceName: "eth0" }],
+  ["internal", { interfaceName: "eth1" }],
+  ["work", { interfaceName: "eth1", from: "198.51.100.2" }],
+])("names firewalld's zone %s for %j", async (zone, arrival) => {
+  nft(`flush ruleset\n${ZONES}`);
+  const shut = await shutPort({ to: "192.0.2.1", port: 4500, ...arrival }, listed());
+  expect(shut?.command).toBe(`firewall-cmd --permanent --zone=${zone} --add-port=4500/udp && firewall-cmd --reload`);
 });

@@ -60,11 +60,11 @@ export class FakeCluster implements ClusterAdmin {
     return this.others;
   }
 
-  async join(request: Parameters<ClusterAdmin["join"]>[0]): Promise<readonly string[]> {
+  async join(request: Parameters<ClusterAdmin["join"]>[0]): ReturnType<ClusterAdmin["join"]> {
     this.#arrive({ join: request });
     this.#enter("worker", "db-1");
     this.add("db-1", { role: "manager" });
-    return this.warned;
+    return { warnings: this.warned, notes: [] };
   }
 
   async leave(force: boolean): Promise<readonly string[]> {

@@ -424,11 +424,14 @@ describe("weft node", () => {
   });
 
   it("shows a path over TCP, also beside its scope", async () => {
-    const path = { kind: "direct", roundTripMs: 12, overTcp: true } as const;
+    const path = { kind: "direct", roundTripMs: 12, overTcp: true, tcpCause: "recovering" } as const;
     api.cluster.add("walled-a", { roundTripMs: 12, path });
     api.cluster.add("walled-b", { roundTripMs: 12, path, scope: "public" });
     expect((await weft("node ls --filter name=walled")).stdout).toMatch(/ walled-a .* direct \(TCP\)\n.* walled-b .* public \(TCP\)\n/);
     expect(JSON.parse((await weft("node inspect walled-a")).stdout)[0].Way).toMatchObject({ Kind: "direct", OverTcp: true });
+    expect((await weft("node inspect --pretty walled-a")).stdout).toMatch(
+      /\nway +direct \(TCP\), 12 ms: UDP has only just begun to answer/,
+    );
   });
 
   it("ls has Docker's fields and filters, and -q whole ids", async () => {

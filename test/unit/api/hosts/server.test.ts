@@ -540,7 +540,7 @@ it("probes a port that is closed, and names it", async () => {
   expect(shut.map((text) => text.replace(/ port.*/, ""))).toEqual(["TCP", "UDP"]);
 });
 
-it("finds out between members which ports for overlays are closed", async () => {
+it("finds out between members whether the port for VXLAN is closed", async () => {
   const heard = new Set([4500]);
   const probing = (hears: ReadonlySet<number>) => ({
     probeUdpPorts: async ({ ownPorts }: { readonly ownPorts: readonly number[] }) => ownPorts.filter((one) => hears.has(one)),
@@ -550,16 +550,16 @@ it("finds out between members which ports for overlays are closed", async () => 
   const host = { id: cluster.first.id, name: "c", addresses: ["127.0.0.1"], vxlanPort: 4789, clusterPort: open };
   const request = { place: `127.0.0.1:${open}`, host, addresses: ["127.0.0.1"], identity: () => managerIdentity };
   const all = probing(new Set([4500, 4789]));
-  const shut = async (plain: boolean) =>
-    (await findShut({ ...request, needs: { plain, encrypted: true } }, all))?.map((one) => render(phraseOf(one)));
-  expect(await shut(true)).toEqual([
-    "UDP port 4789 of host c (127.0.0.1) is closed to this host, but the cluster's networks need it: allow UDP to 127.0.0.1:4789",
+  const shut = async () => (await findShut(request, all))?.map((one) => render(phraseOf(one)));
+  expect(await shut()).toEqual([
+    "UDP port 4789 of host c (127.0.0.1) is closed to this host, but unencrypted networks need it: allow UDP to 127.0.0.1:4789",
   ]);
-  expect(await shut(false)).toEqual([]);
   heard.clear();
-  expect(await shut(false)).toEqual([expect.stringContaining("UDP port 4500 of host c")]);
-  // One that is away says nothing.
-  expect(await findShut({ ...request, place: `127.0.0.1:${await freePort()}`, needs: { plain: true, encrypted: true } }, all)).toBeNull();
+  heard.add(4789);
+  expect(await shut()).toEqual([]);
+  // Neither a host that can't listen nor one that is away shows that a port is open.
+  expect(await findShut(request, { ...all, probeUdpPorts: () => Promise.reject(new Error("EPERM")) })).toBeNull();
+  expect(await findShut({ ...request, place: `127.0.0.1:${await freePort()}` }, all)).toBeNull();
 });
 
 it("says in few words why a host can't be reached", async () => {

@@ -450,7 +450,8 @@ describe("checks of peers", () => {
       { address: "192.0.2.3", espRemote: "198.51.100.1:61000" }, // behind a NAT
       { address: "2001:db8::4", espRemote: "[2001:db8::4]:4500" },
       { address: "192.0.2.5", espRemote: "" }, // raw ESP
-    ];
+      { address: "192.0.2.6", espRemote: "192.0.2.6:4500", heard: true },
+    ].map((one) => ({ encryption: "key", heard: false, heardAt: "", since: HOUR_AGO, ...one }));
     const overlays = [
       {},
       { name: "other" },
@@ -461,6 +462,21 @@ describe("checks of peers", () => {
     probed.length = 0;
     await found("ports of peers", on({ sendProbe }, { overlays: [] }));
     expect(probed).toEqual([`${PEER} 4789`]);
+  });
+
+  it("ports: VXLAN's isn't needed for a peer with a key", async () => {
+    const keyed = [{ address: PEER, espRemote: `${PEER}:4500`, heard: true, heardAt: "" }];
+    expect(await found("ports of peers", on({ sendProbe: async () => "EHOSTUNREACH" }, { keyed, overlays: [] }))).toEqual([]);
+  });
+
+  it.each(["ports of peers", "port of this host"])("%s: the daemon judges those of the cluster's hosts", async (name) => {
+    const hosts = [{ name: "db", address: PEER, clusterPort: 7946 }];
+    expect(await found(name, on({ sendProbe: async () => "EHOSTUNREACH" }, { hosts }))).toBeNull();
+  });
+
+  it("cluster's port: a host that accepts no connections works without that of a ready host", async () => {
+    const hosts = [{ name: "db", address: PEER, clusterPort: 7946, isOptional: true }];
+    expect(await found("cluster's port", on({ connect: async () => "ETIMEDOUT" }, { hosts }))).toEqual([expect.stringMatching(/^note: /)]);
   });
 
   it("port of this host: a firewall is named once, and for the peers of overlays without encryption only", async () => {

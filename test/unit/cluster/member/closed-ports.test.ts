@@ -10,6 +10,8 @@ import { endpointRow, hostRequest, idOf, overlayRecord } from "../../../support/
 import { SimTime } from "../../../support/sim/sim-time.ts";
 
 const HOSTS = 30;
+/** All but host 1 itself, the one that is down, and the three without the unencrypted network. */
+const SHARING = HOSTS - 5;
 const plain = overlayRecord("plain");
 const secret = { ...overlayRecord("secret", ["10.2.0.0/24"], 5000), options: { encrypted: "" } };
 const idOfHost = (number: number): string => idOf(`host ${number}`).slice(0, 32);
@@ -54,7 +56,7 @@ function watch(answer: (request: PortsRequest) => readonly string[] | null, self
   return { time, asked, ports, distances };
 }
 
-it("asks ten hosts soon and then two a minute, and none that is down or shares no network", async () => {
+it("asks ten hosts soon and then two a minute, and none that is down or shares no unencrypted network", async () => {
   const { time, asked, ports } = watch(() => []);
   ports.start();
   await time.pass(47_000);
@@ -62,11 +64,11 @@ it("asks ten hosts soon and then two a minute, and none that is down or shares n
   await time.pass(900_000);
   expect(asked.length).toBeLessThanOrEqual(10 + 2 * 16);
   const names = new Set(asked.map(({ host }) => host.name));
-  expect(names.size).toBe(HOSTS - 3);
+  expect(names.size).toBe(SHARING);
   expect(names).not.toContain("h2");
-  expect(asked.find(({ host }) => host.name === "h3")).toMatchObject({ place: "192.0.2.3:7946", needs: { plain: true, encrypted: false } });
-  expect(asked.find(({ host }) => host.name === "h10")).toMatchObject({ needs: { plain: false, encrypted: true } });
-  expect(ports.warnings([])).toEqual([]);
+  expect(asked.find(({ host }) => host.name === "h3")).toMatchObject({ place: "192.0.2.3:7946" });
+  expect(names).not.toContain("h10");
+  expect(ports.diagnostics()).toEqual([]);
 });
 
 it("starts with another host on each, so that none is asked by all at once", async () => {
@@ -85,16 +87,16 @@ it("warns if a port stays closed, and until it is open or the host is down", asy
   const { time, ports, distances } = watch(({ host }) => (host.name === "h3" && closed-- > 0 ? [CLOSED] : []));
   ports.start();
   await time.pass(150_000);
-  expect(ports.warnings([])).toEqual([]); // it was busy once
+  expect(ports.diagnostics()).toEqual([]); // it was busy once
   closed = Number.POSITIVE_INFINITY;
   await time.pass(HOSTS * 30_000);
-  expect(sentences(ports.warnings([]))).toEqual([CLOSED]);
+  expect(sentences(ports.diagnostics())).toEqual([CLOSED]);
   distances.set(idOfHost(3), Number.POSITIVE_INFINITY);
-  expect(ports.warnings([])).toEqual([]);
+  expect(ports.diagnostics()).toEqual([]);
   distances.clear();
   await expectRemedy(
     "cluster-port-closed",
-    () => ports.warnings([]),
+    () => ports.diagnostics(),
     () => {
       closed = 0;
       return time.pass(150_000);
@@ -109,9 +111,9 @@ it("asks all hosts soon once a port is closed", async () => {
   await time.pass(600_000);
   isClosed = true;
   await time.pass(40_000);
-  expect(ports.warnings([])).not.toEqual([]);
+  expect(ports.diagnostics()).not.toEqual([]);
   await time.pass(HOSTS * 7000);
-  expect(ports.warnings([])).toHaveLength(HOSTS - 3);
+  expect(ports.diagnostics()).toHaveLength(SHARING);
 });
 
 it("asks a part of the hosts at once for users who wait, and the others the next time", async () => {
@@ -120,8 +122,29 @@ it("asks a part of the hosts at once for users who wait, and the others the next
   await time.pass(1001);
   await done;
   expect(asked).toHaveLength(16);
-  expect(sentences(ports.warnings([]))).toEqual([CLOSED]);
+  expect(sentences(ports.diagnostics())).toEqual([CLOSED]);
   void ports.all();
   await time.pass(1);
-  expect(new Set(asked.map(({ host }) => host.name)).size).toBe(HOSTS - 3);
+  expect(new Set(asked.map(({ host }) => host.name)).size).toBe(SHARING);
+});
+
+it("keeps a warning while the other host can't tell", async () => {
+  let answer: readonly string[] | null = [CLOSED];
+  const { time, ports } = watch(({ host }) => (host.name === "h3" ? answer : []));
+  ports.start();
+  await time.pass(20_000);
+  answer = null;
+  await time.pass(60_000);
+  expect(sentences(ports.diagnostics())).toEqual([CLOSED]);
+});
+
+it("withdraws the warnings about all hosts soon after the port has reopened", async () => {
+  let answer = [CLOSED];
+  const { time, ports } = watch(() => answer);
+  ports.start();
+  await time.pass(HOSTS * 10_000);
+  expect(ports.diagnostics()).toHaveLength(SHARING);
+  answer = [];
+  await time.pass(20_000);
+  expect(ports.diagnostics()).toEqual([]);
 });

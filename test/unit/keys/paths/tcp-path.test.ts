@@ -25,3 +25,32 @@ it("moves to TCP after one round if nothing has come by UDP", () => {
 it("gives UDP all its rounds if a slow handshake has come that way", () => {
   expect(roundsUntilTcp({ isHeardOnUdp: true })).toBe(3);
 });
+
+/** Returns why a new pair uses TCP after each round, or "udp". `udpAnswers`: for each round. */
+function causesWith(udpAnswers: readonly boolean[]): string[] {
+  const stream = streamAddress(2);
+  const path = new TcpPath(stream, 0);
+  path.heardOf({ address: "192.0.2.2", port: 4500 });
+  path.test(0);
+  return udpAnswers.map((isOpen, round) => {
+    const nowMs = round * 1000;
+    for (const ping of path.tick(nowMs, { isBusy: true, isHeard: round > 0 })) {
+      if (ping.to !== "peer" || ping.note.kind !== "ping") continue;
+      if (isOpen || ping.place?.address === stream.address) path.answered(ping.note.number, nowMs);
+    }
+    return path.chosen === null ? "udp" : path.cause;
+  });
+}
+
+it("only calls UDP blocked after three lost rounds", () => {
+  expect(causesWith([false, false, false, false])).toEqual(["udp", "untested", "untested", "blocked"]);
+});
+
+it("never calls UDP blocked if a busy host has lost one round", () => {
+  expect(new Set(causesWith([false, ...Array(5).fill(true)]))).toEqual(new Set(["udp", "recovering"]));
+});
+
+it("stops calling UDP blocked at its first answer, until it loses three rounds again", () => {
+  const causes = causesWith([false, false, false, false, true, false, false, false, false]);
+  expect(causes.slice(3)).toEqual(["blocked", ...Array(4).fill("recovering"), "blocked"]);
+});

@@ -62,7 +62,9 @@ it("finds the cluster's ports that legacy iptables closes, until its rules chang
   const rules = [":INPUT DROP", "-A INPUT -p udp -j ACCEPT"];
   const iptables = { hasLegacy: (family: number) => family === 4, read: async () => parseFilter(rules.join("\n")) };
   const find = shutPortFinder({ generation: async () => 1, list: async () => "" }, 7000, 4790, iptables);
-  expect(sentences(await find("192.0.2.1"))).toEqual([expect.stringContaining("`iptables-legacy -I INPUT -p tcp --dport 7000 -j ACCEPT`")]);
+  expect(sentences(await find(["192.0.2.1"], []))).toEqual([
+    expect.stringContaining("`iptables-legacy -I INPUT -p tcp --dport 7000 -j ACCEPT`"),
+  ]);
   rules.push("-A INPUT -p tcp -m tcp --dport 7000 -j ACCEPT");
-  expect(await find("192.0.2.1")).toEqual([]);
+  expect(await find(["192.0.2.1"], [])).toEqual([]);
 });
