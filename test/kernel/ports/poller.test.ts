@@ -510,14 +510,19 @@ describe("ports", () => {
     rig.poller.addUdp(5, [await udp(namespace, "0.0.0.0", { port: 4790 })]);
     for (let i = 0; i < others; i++) rig.poller.addUdp(10 + i, [await udp(namespace, "127.0.0.1", { port: 5000 + i, gro: false })]);
     const to = (destinationPort: number) => ({ port: 5, parts: [bytes(10)], destination: mapped("127.0.0.1"), destinationPort });
-    rig.poller.rest(4, 50_000);
     const started = performance.now();
-    expect(rig.send([to(4789), to(5000)])).toEqual([0, 0]);
-    expect(rig.receiveUntil(() => true).port).toBe(10);
+    rig.poller.rest(4, 50_000);
+    expect(rig.send([to(4789)])).toEqual([0]);
     expect(rig.receiveUntil(() => true).port).toBe(4);
     expect(performance.now() - started).toBeGreaterThan(49);
     // It slept meanwhile.
     expect(rig.poller.stats().polls).toBeLessThan(200);
+
+    // On a busy machine, a short rest may be over before the first poll.
+    rig.poller.rest(4, 600_000_000);
+    expect(rig.send([to(4789), to(5000)])).toEqual([0, 0]);
+    expect(rig.receiveUntil(() => true).port).toBe(10);
+    expect(rig.receive(0)).toEqual([]);
     rig.poller.rest(99, 1000);
   });
 
