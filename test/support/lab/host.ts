@@ -96,7 +96,11 @@ export class Host {
       return Math.min(count, Number(received ?? 0));
     };
     const answered = await answeredWith(...PATIENT, ...options);
-    if (answered === 0) return false;
+    if (answered === 0) {
+      // The kernel resolves a silent neighbour for three seconds. Its final error would end the next ping, even if the path works by then.
+      await this.execute(["ip", "neighbour", "flush", "to", destination, "nud", "incomplete"]);
+      return false;
+    }
     if (answered === count) return true;
     const again = await answeredWith(...options, ...PATIENT);
     if (again === count) return true;
