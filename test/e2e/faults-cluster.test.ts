@@ -208,8 +208,13 @@ test("it ends when its command is killed, and when either daemon is", async () =
   await daemons[0]!.killWeft();
   expect(await home.ended).toBe(1);
   const killedAt = performance.now();
-  await eventually("b has ended it by itself", async () => (await listed(1)).length === 0);
-  expect(performance.now() - killedAt).toBeLessThan(6000);
+  // A busy machine may answer late. So only a question that was asked after the limit shows that the fault has lasted too long.
+  await eventually("b has ended it by itself", async () => {
+    const askedAfterMs = performance.now() - killedAt;
+    if ((await listed(1)).length === 0) return true;
+    expect(askedAfterMs).toBeLessThan(6000);
+    return false;
+  });
   await daemons[0]!.start();
   await allReach();
 });

@@ -92,7 +92,10 @@ it("adds up what a list has refused for all replicas", async () => {
   await onA("docker compose up -d --no-deps --scale listed=2 listed");
   for (const number of [1, 2]) await visit(a, `news-listed-${number}`, "app");
   const count = async (name: string): Promise<number> => (await a.json("drops", name)).Wanted[0].Count;
-  expect(await count("news/listed")).toBe((await count("news-listed-1")) + (await count("news-listed-2")));
+  // A refusal may be counted between two of these commands.
+  const excess = async (): Promise<number> =>
+    (await count("news/listed")) - (await count("news-listed-1")) - (await count("news-listed-2"));
+  await expect.poll(excess, SOON).toBe(0);
   await onA("docker compose up -d -t 0 --no-deps --scale listed=1 listed");
 });
 

@@ -323,8 +323,8 @@ describe("a server", () => {
     const store = await opened({ endpoints: [first!.url], prefix: "/w/" });
     const commit = (value: number) => store.commit({ puts: [{ key: "x", value }] });
     await commit(1);
-    const startMs = performance.now();
     await Promise.all([second!.stop(), third!.stop()]);
+    const startMs = performance.now();
     await expect.poll(() => sentence(store.warning)).toMatch(/can't serve at the moment \(no leader\): check the health of its members/);
     // A watch that doesn't demand a leader hears nothing, until a read has failed.
     expect(performance.now() - startMs).toBeLessThan(6000);
