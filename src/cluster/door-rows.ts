@@ -1,6 +1,7 @@
 // The rows that only src/doors reads, as this host sees and changes them. Secrets are sealed and opened here (door-secrets.ts).
 import { isDeepStrictEqual } from "node:util";
 import { forbidden } from "../base/errors.ts";
+import { memo } from "../base/memo.ts";
 import type { Json } from "../store/store.ts";
 import { notInCluster } from "./admin.ts";
 import { DoorSecrets } from "./door-secrets.ts";
@@ -33,10 +34,12 @@ export interface ClusterDoorRowsOptions extends Pick<HostChangesOptions, "call">
 
 const isSecret = (key: string): boolean => key.startsWith(SECRET_PREFIX);
 
-function secretsOf({ membership, authorities }: Agent): DoorSecrets {
-  const { authorityKey } = membership.secrets;
-  return new DoorSecrets(authorityKey === null ? [] : [authorityKey], authorities);
-}
+/** Parsing the keys takes far longer than listing the rows, so it is done once for each membership and list of authorities. */
+const secretsFor = memo(({ secrets: { authorityKey } }: Agent["membership"]) =>
+  memo((authorities: readonly string[]) => new DoorSecrets(authorityKey === null ? [] : [authorityKey], authorities)),
+);
+
+const secretsOf = ({ membership, authorities }: Agent): DoorSecrets => secretsFor(membership)(authorities);
 
 export class ClusterDoorRows implements DoorRows {
   readonly keepsEarlier = true;
