@@ -5,7 +5,7 @@
 // which have a meaning on one host only, and the short IPv4 forms of inet_aton ("10.1", "0x7f.1", "010.0.0.1"), which programs interpret
 // differently.
 import ipaddr from "ipaddr.js";
-import { invalidArgument } from "../base/errors.ts";
+import { invalidArgument, orNull } from "../base/errors.ts";
 import { bareAddress } from "./text.ts";
 
 export type Family = 4 | 6;
@@ -23,8 +23,8 @@ export const addressBits = (family: Family): number => (family === 4 ? 32 : 128)
 /** Returns null if `text` isn't an address. */
 export function tryParseAddress(text: string): Address | null {
   if (text.includes(":")) {
-    if (text.includes("%") || !ipaddr.IPv6.isValid(text)) return null;
-    return { family: 6, value: fromBytes(ipaddr.IPv6.parse(text).toByteArray()) };
+    const parsed = text.includes("%") ? null : orNull(() => ipaddr.IPv6.parse(text));
+    return parsed && { family: 6, value: fromGroups(parsed.parts) };
   }
   if (!FOUR_DECIMALS.test(text)) return null;
   // Not with ipaddr.js, which also accepts other forms, and is slow: stores with thousands of objects have tens of thousands of addresses.
@@ -112,8 +112,9 @@ export function addressRange(address: Address): string {
 /** Reports whether the internet routes the address. Private ones and those for documentation aren't routed. */
 export const isGlobalAddress = (text: string): boolean => addressRange(parseAddress(text)) === "unicast";
 
-function fromBytes(bytes: readonly number[]): bigint {
-  return bytes.reduce((value, byte) => (value << 8n) | BigInt(byte), 0n);
+/** `groups`: of 16 bits each. */
+function fromGroups(groups: readonly number[]): bigint {
+  return groups.reduce((value, group) => (value << 16n) | BigInt(group), 0n);
 }
 
 /** Reports whether the address is only valid within one network: RFC 1918, RFC 6598 and RFC 4193. */
