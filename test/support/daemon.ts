@@ -61,7 +61,6 @@ export interface Figures {
 const ASKS: ReadonlySet<string> = new Set([
   "network",
   "project",
-  "sandbox",
   "service",
   "domain",
   "peer",
@@ -84,10 +83,15 @@ const ASKS: ReadonlySet<string> = new Set([
   "inspect",
   "sa",
   "stats",
+  "dns",
 ]);
 
 /** Reports whether a command starts no program and needs no terminal, signals or standard input. */
-const onlyAsks = ([group = "", ...rest]: readonly string[]): boolean => ASKS.has(group) && !(group === "sandbox" && rest.includes("exec"));
+function onlyAsks([group = "", ...rest]: readonly string[]): boolean {
+  if (group === "sandbox") return !rest.includes("exec");
+  if (group === "cluster") return !rest.includes("store");
+  return ASKS.has(group);
+}
 
 /** The polling interval grows with the wait, because polling takes CPU time from the daemons. */
 const pauseAfter = (waitedMs: number): number => Math.min(10 + waitedMs / 8, 400);
