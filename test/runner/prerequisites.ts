@@ -88,6 +88,12 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
     needsBuild: true,
     make: () => import("../support/packages/debian-package.ts").then(({ debianPackage }) => debianPackage()),
   },
+  "release-daemon": {
+    name: `Weft ${LATEST_RELEASE}, only its daemon`,
+    seconds: 40,
+    needsBuild: true,
+    make: () => import("../support/packages/earlier.ts").then(({ earlierDaemon }) => earlierDaemon(LATEST_RELEASE)),
+  },
   "caddy-package": {
     name: "the package weft-caddy (Go)",
     seconds: 240,

@@ -56,13 +56,27 @@ function checkOut(commit: Commit, folder: string, isOptimised = false): void {
   }
 }
 
-/** Returns the program built from a commit. The build takes a minute, and stays in build/earlier-COMMIT. */
-export function earlierWeft(commit: Commit): string {
+/** Returns the program of a commit's checkout. `argvFor` returns the arguments with which Node builds it there. */
+function built(commit: Commit, argvFor: (folder: string) => string[]): string {
   const folder = join(ROOT, "build", `earlier-${commit}`);
   if (!existsSync(folder)) checkOut(commit, folder);
-  execFileSync(process.execPath, [scriptOf(folder, "build")], { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
+  execFileSync(process.execPath, argvFor(folder), { cwd: folder, env: { ...process.env, ...QUICK_BUILD } });
   return join(folder, "bin", "weft");
 }
+
+/** Returns the program built from a commit. The build takes a minute, and stays in build/earlier-COMMIT. */
+export const earlierWeft = (commit: Commit): string => built(commit, (folder) => [scriptOf(folder, "build")]);
+
+/** Like `earlierWeft`, but only builds the Linux daemon and the CLI. Portable hosts and packages also need the TCP module. */
+export const earlierDaemon = (commit: Commit): string =>
+  built(commit, (folder) => [
+    "--input-type=module",
+    "--eval",
+    `import { buildOnly } from ${JSON.stringify(scriptOf(folder, "build"))};
+     import { setup } from ${JSON.stringify(scriptOf(folder, "setup"))};
+     await setup({ compilers: true });
+     await buildOnly(new Set(["native", "wasm", "proto", "bundle", "map"]));`,
+  ]);
 
 /** Returns a checkout of any commit, built as for a release, for benchmarks. It stays in build/optimised-COMMIT. */
 export function optimisedCheckout(name: string): string {

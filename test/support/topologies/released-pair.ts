@@ -1,14 +1,14 @@
 // A cluster of two hosts that the latest release has started, because one that this version starts refuses the release. Host 0 is the
 // manager. Each host can change its version.
-// @needs release:latest
+// @needs release-daemon
 
 import { Daemon, WEFT } from "../daemon.ts";
 import type { Host, Lab } from "../hosts.ts";
-import { earlierWeft } from "../packages/earlier.ts";
+import { earlierDaemon } from "../packages/earlier.ts";
 import { LATEST_RELEASE } from "../packages/releases.ts";
 import { clusterHosts, hostOnLink, join } from "./cluster-hosts.ts";
 
-const RELEASED = earlierWeft(LATEST_RELEASE);
+const RELEASED = earlierDaemon(LATEST_RELEASE);
 
 export interface ReleasedPair {
   readonly daemons: readonly Daemon[];

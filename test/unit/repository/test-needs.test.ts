@@ -56,7 +56,7 @@ it("makes only the stock systems that a test boots", () => {
 
 it("compiles no Go for the gate, and only the latest release", () => {
   const names = new Set(filesOf("gate").flatMap((file) => made(file, { WEFT_TEST_CADDY: "debian" })));
-  expect([...names].filter((name) => /\(Go\)|^Weft /.test(name))).toEqual([`Weft ${LATEST_RELEASE}`]);
+  expect([...names].filter((name) => /\(Go\)|^Weft /.test(name))).toEqual([`Weft ${LATEST_RELEASE}, only its daemon`]);
   expect(made("test/nightly/journey-tutorial.test.ts")).toContain("the package weft-caddy (Go)");
 });
 
