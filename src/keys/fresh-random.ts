@@ -18,8 +18,11 @@ export interface RandomSources {
 /** Returns 32 bytes. `rtcMs`: the last reading of the RTC. Null: there is none. */
 export function freshRandom({ clock, randomBytes, kernelRandomBytes }: RandomSources, rtcMs: number | null): Buffer {
   const hash = createHash("sha256");
-  hash.update(randomBytes(RANDOM_BYTES));
-  hash.update(kernelRandomBytes?.(RANDOM_BYTES) ?? new Uint8Array());
+  for (const input of [randomBytes(RANDOM_BYTES), kernelRandomBytes?.(RANDOM_BYTES) ?? new Uint8Array()]) {
+    hash.update(input);
+    // Node doesn't erase the buffers that it frees, and these would give the keys again.
+    input.fill(0);
+  }
   hash.update(JSON.stringify([rtcMs, clock.nowIso(), clock.monotonicMs()]));
   return hash.digest();
 }

@@ -21,6 +21,12 @@ it.each<[string, Partial<RandomSources>, number]>([
   expect(freshRandom({ ...SNAPSHOT, ...changed }, rtcMs)).not.toEqual(freshRandom(SNAPSHOT, RTC_MS));
 });
 
+it.each(["randomBytes", "kernelRandomBytes"] as const)("overwrites what %s has returned", (source) => {
+  const input = new Uint8Array(32).fill(7);
+  freshRandom({ ...SNAPSHOT, [source]: () => input }, RTC_MS);
+  expect(input).toEqual(new Uint8Array(32));
+});
+
 it("reads new bytes from the kernel each time", () => {
   const first = kernelRandomBytes(16);
   expect(first).toHaveLength(16);
