@@ -9,7 +9,7 @@ import type { Socket } from "node:dgram";
 import { SerialQueue } from "../../base/serial-queue.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { withoutPort } from "../../net/text.ts";
-import { bindFreePort, bindIfFree, closeUdp } from "./sockets.ts";
+import { bindFreePort, bindIfFree, closeUdp, unsentBytesOf } from "./sockets.ts";
 
 export const LOCALHOST = "127.0.0.1";
 const PREFIX = "127.77.";
@@ -68,7 +68,7 @@ export class LoopbackLink {
 
   /** Bytes that wait to be sent. */
   get unsentBytes(): number {
-    return this.#socket?.getSendQueueSize() ?? 0;
+    return this.#socket === null ? 0 : unsentBytesOf(this.#socket);
   }
 
   /** The link leads nowhere else, so datagrams to other addresses are dropped. */

@@ -34,6 +34,9 @@ export async function bindUdp(address: string, port: number): Promise<Socket> {
   return socket;
 }
 
+/** Returns how many bytes wait to be sent. Deno lacks the method, and so never reports any. */
+export const unsentBytesOf = (socket: Partial<Pick<Socket, "getSendQueueSize">>): number => socket.getSendQueueSize?.() ?? 0;
+
 export const closeUdp = (socket: Socket): Promise<void> => new Promise((done) => void socket.close(done));
 
 async function isFreeForTcp(address: string, port: number): Promise<boolean> {

@@ -5,7 +5,7 @@
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { isOnLoopback, type LoopbackLink } from "./loopback.ts";
-import { bindUdp, closeUdp } from "./sockets.ts";
+import { bindUdp, closeUdp, unsentBytesOf } from "./sockets.ts";
 
 /** Node queues what the kernel doesn't take, without a limit. */
 const UNSENT_BYTES = 1 << 20;
@@ -86,7 +86,7 @@ export class UdpPorts {
         // Node throws for port 0, which a forged datagram can name as its source.
         if (to !== 0 && isIpv6(address) === hasIpv6) socket.send(bytes, to, address, sent);
       },
-      isFull: () => socket.getSendQueueSize() > UNSENT_BYTES,
+      isFull: () => unsentBytesOf(socket) > UNSENT_BYTES,
       close: () => closeUdp(socket),
     };
   }
