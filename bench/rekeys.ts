@@ -1,5 +1,5 @@
-// How much CPU time does a host's key service need when many peers rekey at once? All key services are real, and run in this process. Their
-// data path is a stub that hands messages over, so the time for declaring keys to the engine is left out.
+// How much CPU time does a host's key service need when many hosts of its cluster rekey at once? All key services are real, and run in this
+// process. Their data path is a stub that hands messages over, so the time for declaring keys to the engine is left out.
 //
 //   WEFT_BENCH_PEERS=100,5000   other sizes
 import { randomBytes } from "node:crypto";
@@ -11,6 +11,7 @@ import type { AssociationDeclaration as Association } from "../src/datapath/decl
 import { HandshakeFilter } from "../src/datapath/handshakes/filter.ts";
 import { KeyMaterial } from "../src/datapath/key-material.ts";
 import { Keys, type KeysOptions } from "../src/keys/service.ts";
+import { clusterPeerKey } from "../src/store/keys.ts";
 import { MemoryStore } from "../src/store/memory.ts";
 import { sizeOf, subjectsOf } from "./sizes.ts";
 
@@ -28,6 +29,7 @@ class Host {
   readonly address: string;
   readonly hosts: ReadonlyMap<string, Host>;
   readonly filter = new HandshakeFilter();
+  readonly store = new MemoryStore();
   readonly keys: Keys;
   readonly inbox: (() => void)[] = [];
   readonly associations = new Map<string, readonly Association[]>();
@@ -52,10 +54,17 @@ class Host {
         this.listener = listener;
       },
     };
-    const store = new MemoryStore();
+    const { store } = this;
     const limits = { rekeyS: 3600, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 0 };
     const relay = { mbit: 0, avoid: false };
     this.keys = new Keys({ store, datapath, clock: systemClock, randomBytes, underlayAddresses: [address], limits, relay, log() {} });
+  }
+
+  /** Gives this host a copy of the seed for another host of its cluster. */
+  async meet(address: string, seed: Uint8Array) {
+    await this.store.commit({ puts: [{ key: clusterPeerKey(address), value: "an exchange key" }] });
+    const terms = { kind: "seed", transport: "udp", localId: null, peerId: null } as const;
+    await this.keys.setPeer(address, 4789, { ...terms, seed: new KeyMaterial(Uint8Array.from(seed)) });
   }
 
   #send(to: string, datagram: Uint8Array): boolean {
@@ -100,6 +109,7 @@ async function rekey(initiators: Host[], hub: Host) {
   for (const host of initiators) await host.run(() => host.keys.rotate());
   await exchange([...hub.hosts.values()]);
   if (hub.keys.peers().some(({ index }, at) => index === indexes[at])) throw new StepError("not all peers have got new keys");
+  if (hub.keys.peers().some(({ handshake }) => handshake !== "hybrid")) throw new StepError("not all handshakes were hybrid");
   return hub.cpuMs;
 }
 
@@ -111,9 +121,8 @@ export async function measure(subject: string): Promise<Record<string, number>> 
   for (const { keys } of hosts.values()) await keys.start();
   for (const peer of peers) {
     const seed = randomBytes(32);
-    const terms = { kind: "seed", transport: "udp", localId: null, peerId: null } as const;
-    await hub.keys.setPeer(peer.address, 4789, { ...terms, seed: new KeyMaterial(Uint8Array.from(seed)) });
-    await peer.keys.setPeer(HUB, 4789, { ...terms, seed: new KeyMaterial(Uint8Array.from(seed)) });
+    await hub.meet(peer.address, seed);
+    await peer.meet(HUB, seed);
   }
   await exchange([...hosts.values()]);
   return { initiatingMs: await rekey([hub], hub), respondingMs: await rekey(peers, hub) };

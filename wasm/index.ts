@@ -4,6 +4,7 @@
 import { ABI_VERSION, RX_DESCRIPTOR_LENGTH } from "./shared/abi";
 import { ARGUMENTS, RX_RING_LENGTH } from "./shared/layout";
 import { NOTE_BYTES_MAX } from "./shared/limits";
+import { HANDSHAKE_HYBRID_LENGTH } from "./shared/protocol";
 import * as arena from "./core/arena";
 import * as capture from "./core/capture";
 import * as checksum from "./core/checksum";
@@ -142,7 +143,7 @@ export function espTell(vtep: u32, length: u32, port: u32, udpPort: u32): u32 {
 }
 
 export function espSendHandshake(length: u32, port: u32, udpPort: u32): u32 {
-  if (length == 0 || length > <u32>NOTE_BYTES_MAX) return 0;
+  if (length == 0 || length > <u32>HANDSHAKE_HYBRID_LENGTH) return 0;
   return graph.sendHandshake(ARGUMENTS + 16, length, port, ARGUMENTS, udpPort);
 }
 

@@ -26,6 +26,7 @@ const keyedPeerMessage = (peer: KeyedPeer, hosts: ReadonlyMap<string, string>): 
   address: peer.address,
   encryption: encryptionText(peer),
   forwardSecrecy: peer.kind === "seed",
+  handshake: peer.handshake ?? "",
   espTransport: peer.transport,
   ...(peer.index === null ? {} : { index: peer.index }),
   since: peer.since ?? "",

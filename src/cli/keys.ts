@@ -77,6 +77,7 @@ const peerRow = (peer: KeyedPeer__Output) => ({
   Hostname: peer.node,
   Encryption: peer.encryption,
   ForwardSecrecy: peer.forwardSecrecy,
+  Handshake: peer.handshake,
   Transport: peer.espTransport,
   Index: peer.index === undefined ? null : Number(peer.index),
   Since: peer.forwardSecrecy && !peer.heard ? "" : peer.since,
@@ -137,7 +138,7 @@ function registerRotate(parent: Command, host: CliRun): void {
 function registerList(parent: Command, host: CliRun): void {
   addCommand(parent, host, {
     usage: "ls",
-    summary: "List the peers that have keys, whether they have forward secrecy (PFS), and their faults",
+    summary: "List the peers that have keys, with their kind of handshake, forward secrecy (PFS) and faults",
     examples: ["weft cluster keys ls", "weft cluster keys ls --format json"],
     async run(session) {
       const { peers, networksAlone } = await session.client.call("key", "List", {});
@@ -147,7 +148,7 @@ function registerList(parent: Command, host: CliRun): void {
         header: ["PEER", "ENCRYPTION", "PFS", "TRANSPORT", "INDEX", "KEY SINCE", "HEARD", ...(hasNames ? ["HOSTNAME"] : [])],
         cells: (one) => [
           one.Address,
-          one.Encryption,
+          one.Handshake || one.Encryption,
           one.ForwardSecrecy ? "yes" : "no",
           one.Transport,
           one.Index === null ? "" : String(one.Index),

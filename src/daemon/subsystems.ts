@@ -20,6 +20,7 @@ import { HostClaim } from "../nat/claim.ts";
 import { KernelNat } from "../nat/host-nat.ts";
 import { hostIptables } from "../nat/iptables.ts";
 import { native } from "../ports/native.ts";
+import { awaitsUpgrade } from "../previous-release/hosts.ts";
 import { EGRESS_NETWORK } from "../records/roles.ts";
 import type { Store } from "../store/store.ts";
 import { outside, ROOTLESS } from "./outside.ts";
@@ -89,7 +90,7 @@ export async function startKeys(
   store: Store,
   datapath: WeftDatapath,
   underlay: HostUnderlay,
-  cluster: Pick<Cluster, "relayMbit" | "mayBeClone" | "onCleared" | "espStreams">,
+  cluster: Pick<Cluster, "relayMbit" | "mayBeClone" | "onCleared" | "espStreams" | "node">,
   machine: Machine,
 ): Promise<Keys> {
   const options = {
@@ -110,6 +111,10 @@ export async function startKeys(
     },
     needStream: (member: number) => cluster.espStreams?.need(member),
     hasFastAes: () => datapath.info().cipher.hasFastAes === true,
+    awaitsUpgrade: (id: string) => {
+      const node = cluster.node(id);
+      return node !== undefined && awaitsUpgrade(node);
+    },
     log: logTo(log),
     machine,
     mayBeClone: () => cluster.mayBeClone,

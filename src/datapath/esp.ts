@@ -5,7 +5,7 @@
 // again could repeat a nonce. So its associations are dropped, encrypted networks stop, and the listener has to get new keys.
 import * as abi from "../../wasm/shared/abi.ts";
 import { NOTE_BYTES_MAX } from "../../wasm/shared/limits.ts";
-import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
+import { ESP_UDP_PORT, HANDSHAKE_HYBRID_LENGTH } from "../../wasm/shared/protocol.ts";
 import { unavailable } from "../base/errors.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import { isStreamAddress, OWN_STREAM_ADDRESS } from "../net/stream-address.ts";
@@ -261,7 +261,7 @@ export class Esp {
 
   /** Sends a datagram unencrypted. Returns false if this host has no address of the place's family. */
   async sendHandshake(datagram: Uint8Array, place: SocketAddress): Promise<boolean> {
-    checkRange(datagram.length, 1, NOTE_BYTES_MAX, "length of a handshake message");
+    checkRange(datagram.length, 1, HANDSHAKE_HYBRID_LENGTH, "length of a handshake message");
     checkRange(place.port, 0, 65535, "UDP port");
     const to = await this.#destination(place);
     if (to === undefined) return false;

@@ -9,6 +9,7 @@
 
 import type { AssociationFigures, EspTransport } from "../datapath/datapath-api.ts";
 import type { EspAlgorithm } from "../datapath/declarations.ts";
+import type { HandshakeKind } from "../datapath/handshakes/envelope.ts";
 import type { KeyMaterial } from "../datapath/key-material.ts";
 import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
@@ -95,6 +96,8 @@ export interface PeerTraffic {
 export interface KeyedPeer extends PeerTraffic {
   readonly address: string;
   readonly kind: PeerSecret["kind"];
+  /** The kind that has made the current keys. Absent: there are none, or they were configured by hand. */
+  readonly handshake?: HandshakeKind;
   /**
    * What keeps a static peer from getting keys until an administrator acts.
    *
@@ -137,7 +140,10 @@ export interface KeyService {
   /** Reads the store and declares the associations of all peers. Call this before networks are declared. */
   start(): Promise<void>;
   stop(): Promise<void>;
-  /** Takes ownership of the secret; the caller keeps no copy. Resolves when it survives a crash; rejects with a WeftError and no change. */
+  /**
+   * Takes ownership of the secret; the caller keeps no copy. Resolves when it survives a crash; rejects with a WeftError and no change. The
+   * peer is a host of the cluster if the store has its `cluster/peer/<address>`, and otherwise a static one.
+   */
   setPeer(address: string, vxlanPort: number, secret: PeerSecret): Promise<void>;
   /** Does nothing if the peer has no secret. */
   removePeer(address: string): Promise<void>;

@@ -17,7 +17,7 @@ import { compareText } from "../base/text.ts";
 import { TrackedMap } from "../base/tracked.ts";
 import type { AssociationEntry, DatapathLog, DatapathService, EspEvent } from "../datapath/datapath-api.ts";
 import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
-import { espAddressKey, espOldFileKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
+import { CLUSTER_PEER_PREFIX, clusterPeerKey, espAddressKey, espOldFileKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
 import type { Entry, Put, Store } from "../store/store.ts";
 import { CopiedPeers } from "./copied-peers.ts";
 import { freshRandom, type RandomSources } from "./fresh-random.ts";
@@ -64,6 +64,8 @@ export interface KeysOptions extends RandomSources {
   readonly needStream?: (member: number) => void;
   /** Reports whether the data path encrypts with the CPU's instructions for AES. Absent: it does. */
   readonly hasFastAes?: () => boolean;
+  /** Reports whether the row of the cluster's host with this id says 0.7.0. Absent: none does. */
+  readonly awaitsUpgrade?: (id: string) => boolean;
   readonly log: DatapathLog;
   /** Absent: clones aren't detected. */
   readonly machine?: Machine;
@@ -138,6 +140,7 @@ export class Keys implements KeyService {
       list: async (prefix) => (await store.list(prefix)).map(({ value }) => value),
       put: (puts) => this.#commit(puts),
       hasFastAes: options.hasFastAes ?? (() => true),
+      awaitsUpgrade: options.awaitsUpgrade ?? (() => false),
       nextSerial: () => ++this.#serial,
       messageClock: new MessageClock(store, clock),
       peerSessions: new PeerSessions(),
@@ -151,8 +154,10 @@ export class Keys implements KeyService {
 
   async start(): Promise<void> {
     const { entries, damaged } = await this.#options.store.survey(PEER_SECRET_PREFIX);
-    for (const entry of entries) this.#read(entry);
-    for (const { key } of damaged) this.#read({ key, value: null, revision: 0 });
+    const hosts = await this.#options.store.survey(CLUSTER_PEER_PREFIX);
+    const hostKeys = new Set([...hosts.entries, ...hosts.damaged].map(({ key }) => key));
+    for (const entry of entries) this.#read(entry, hostKeys);
+    for (const { key } of damaged) this.#read({ key, value: null, revision: 0 }, hostKeys);
     await this.#host.messageClock.start();
     await this.#oldFiles.start();
     this.#options.datapath.onEspEvent((event) => this.#event(event));
@@ -181,12 +186,12 @@ export class Keys implements KeyService {
 
   /**
    * Treats a secret as missing if it can't be read or if another peer has it. The peer can still be removed, but takes no part in encrypted
-   * networks.
+   * networks. `hostKeys`: the store's keys for the hosts of the cluster.
    */
-  #read(entry: Entry): void {
+  #read(entry: Entry, hostKeys: ReadonlySet<string>): void {
     try {
       const { address, vxlanPort, secret } = readSecret(entry);
-      const peer = this.#create(address, vxlanPort, secret);
+      const peer = this.#create(address, vxlanPort, secret, hostKeys.has(clusterPeerKey(address)));
       this.#claims.check(peer);
       this.#hold(peer);
     } catch (error) {
@@ -199,9 +204,9 @@ export class Keys implements KeyService {
     this.#held.set(peer.address, { peer, retry: null, moves: new Map(), handshakes: [] });
   }
 
-  #create(address: string, vxlanPort: number, secret: PeerSecret): Peer {
+  #create(address: string, vxlanPort: number, secret: PeerSecret, isOfCluster: boolean): Peer {
     if (secret.kind === "hand") return new ManualPeer(this.#host, address, vxlanPort, secret);
-    return new HandshakePeer(this.#host, address, vxlanPort, secret);
+    return new HandshakePeer(this.#host, address, vxlanPort, secret, isOfCluster);
   }
 
   async stop(): Promise<void> {
@@ -233,7 +238,8 @@ export class Keys implements KeyService {
       if (this.#held.has(address)) throw alreadyExists(`peer ${address} already has keys: remove the peer and add it again`);
       if (secret.kind === "seed" && secret.seed.lengthBytes < SEED_BYTES_MIN)
         throw invalidArgument(`the seed has ${secret.seed.lengthBytes} bytes: use at least ${SEED_BYTES_MIN} random bytes`);
-      const peer = this.#create(address, vxlanPort, secret);
+      const isOfCluster = (await this.#host.get(clusterPeerKey(address))) !== null;
+      const peer = this.#create(address, vxlanPort, secret, isOfCluster);
       this.#claims.check(peer);
       const hasOldFile = secret.kind === "seed" && secret.isFromOldFile === true;
       const puts: Put[] = [{ key: peerSecretKey(address), value: secretJson(vxlanPort, secret) }];

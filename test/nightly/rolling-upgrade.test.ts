@@ -73,5 +73,6 @@ it.each(RUNS)("upgrades %s with %s", { timeout: 900_000 }, async (order, _store,
   }
   for (const host of Object.values(shop.hosts)) {
     await expect.poll(() => host.weft("cluster", "keys", "ls", "--format", "{{.ForwardSecrecy}}"), SOON).toBe("true\ntrue");
+    await expect.poll(() => host.weft("cluster", "keys", "ls", "--format", "{{.Handshake}}"), SOON).toBe("hybrid\nhybrid");
   }
 });

@@ -63,7 +63,7 @@ describe("a cluster of portable hosts", () => {
     const server = await machine(b, "server", "lab");
     await expect.poll(() => client.ping(server.address, SOON_MS)).not.toBeNull();
     const spis = async (): Promise<number[]> => (await a.key.associations()).associations.map(({ spi }) => spi);
-    for (const one of [a, b]) expect((await one.key.list()).peers).toMatchObject([{ forwardSecrecy: true }]);
+    for (const one of [a, b]) expect((await one.key.list()).peers).toMatchObject([{ forwardSecrecy: true, handshake: "hybrid" }]);
     const before = await spis();
     let isRotated = false;
     const rotation = a.key.rotate().finally(() => {

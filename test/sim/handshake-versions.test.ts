@@ -1,5 +1,6 @@
 // Pairs of a cluster through an upgrade and back, with the real key service of the previous release. That derives its keys from the seed,
-// until a manager says that the peer makes handshakes, or the peer asks for one.
+// until a manager says that the peer makes handshakes, or the peer asks for one. It only has the classic handshake, and upgraded
+// hosts learn of each upgrade late or never.
 //
 // @needs history
 import { execFileSync } from "node:child_process";
@@ -12,7 +13,7 @@ import { Keys } from "../../src/keys/service.ts";
 import { FIRST_FORMAT, migrateHost } from "../../src/store/migrations/index.ts";
 import { LATEST_RELEASE, requireCommit } from "../support/packages/releases.ts";
 import { sample } from "../support/sample.ts";
-import { Cluster, KEEPS, type Member, SHIFTS } from "../support/sim/relay-cluster.ts";
+import { Cluster, idOf, KEEPS, type Member, SHIFTS } from "../support/sim/relay-cluster.ts";
 
 const sources = await makeOnce(join(ROOT, "build", `sources-${LATEST_RELEASE}`), async (folder) => {
   requireCommit(LATEST_RELEASE);
@@ -49,6 +50,14 @@ async function upgrade(cluster: Cluster, member: Member): Promise<void> {
   await install(cluster, member, Keys);
 }
 
+/** Gives all hosts the member's current row. */
+function tellVersion({ members }: Cluster, { host, number }: Member): void {
+  for (const { awaited } of members.map((member) => member.host)) {
+    if (host.version === Keys) awaited.delete(idOf(number));
+    else awaited.add(idOf(number));
+  }
+}
+
 const ORDERS = [
   [0, 1, 2],
   [0, 2, 1],
@@ -67,6 +76,7 @@ const LAYOUTS: readonly [string, (cluster: Cluster) => Promise<unknown>, number]
 
 /** A host that goes back to derived keys needs a handshake from its peer, which first has to notice the silence and search for a path. */
 const DERIVING_S = 15;
+const LATE_ROW_S = 20;
 
 describe.each(LAYOUTS)("a relay, and twice %s", (_, add, withinS) => {
   describe.each(["always", "only before the upgrade", "never"] as const)("whose manager answers %s,", (manager) => {
@@ -79,6 +89,7 @@ describe.each(LAYOUTS)("a relay, and twice %s", (_, add, withinS) => {
       await add(cluster);
       await add(cluster);
       for (const member of members) await install(cluster, member, previous);
+      for (const member of members) tellVersion(cluster, member);
       await cluster.meet();
       const pairs = members.map((one, at) => [one, members[(at + 1) % members.length]!] as const);
       await cluster.pass(10, ...pairs);
@@ -94,12 +105,20 @@ describe.each(LAYOUTS)("a relay, and twice %s", (_, add, withinS) => {
       for (const at of order) {
         await upgrade(cluster, members[at]!);
         await expectTalk(`after the upgrade of ${at}`);
+        if (hasManager) tellVersion(cluster, members[at]!);
+        await expectTalk(`after the row of ${at} has changed`);
       }
+      const kinds = new Set(members.flatMap(({ host }) => host.keys!.peers().map(({ handshake }) => handshake)));
+      expect(kinds).toEqual(new Set([hasManager ? "hybrid" : "classic"]));
       for (const at of order) {
         const member = members[at]!;
         await member.host.restore(member.host.copy!);
         await install(cluster, member, previous);
-        await expectTalk(`after ${at} went back`, manager === "never" ? DERIVING_S : withinS);
+        // Upgraded hosts refuse its handshakes until they have its row.
+        const isRowLate = hasManager && at === order[1];
+        if (isRowLate) await cluster.pass(LATE_ROW_S, ...pairs);
+        if (hasManager) tellVersion(cluster, member);
+        await expectTalk(`after ${at} went back`, manager === "never" ? DERIVING_S : withinS + (isRowLate ? 1 : 0));
       }
       expect(world.violations).toEqual([]);
     });

@@ -1,6 +1,8 @@
 // Handshakes on a network that loses, replays, reflects and crosses them, between hosts that restart or get an old disk. No key and nonce
-// occur twice, no replay is delivered, and the pair recovers. test/sim/paths.test.ts adds NATs and relays.
+// occur twice, no replay is delivered, and the pair recovers. test/sim/paths.test.ts adds NATs and relays, and
+// hybrid-handshakes.test.ts what only hosts of a cluster have.
 import { describe, expect, it } from "vitest";
+import type { HandshakeKind } from "../../src/datapath/handshakes/envelope.ts";
 import { random } from "../support/random.ts";
 import { sample } from "../support/sample.ts";
 import { HandshakePair, SEED } from "../support/sim/handshake-pair.ts";
@@ -9,6 +11,9 @@ import { isHandshake, type Sent, SimHost, seedSecret, World } from "../support/s
 const DAY_MS = 86_400_000;
 const STRANGER = "203.0.113.9";
 const SEEDS = Array.from({ length: 3 * Number(process.env.WEFT_SIMULATIONS ?? 4) }, (_, n) => n + 1);
+
+/** Each kind gets half of the seeds. */
+const kindFor = (seed: number): HandshakeKind => (seed % 2 === 1 ? "hybrid" : "classic");
 
 type Step = (pair: HandshakePair) => Promise<unknown>;
 
@@ -38,10 +43,12 @@ const OPENINGS: Readonly<Record<string, () => Promise<HandshakePair>>> = {
   "a rekey by b": () => workingAnd("b initiates"),
   "a restart of a": () => workingAnd("a restarts"),
   "a restart of b": () => workingAnd("b restarts"),
+  "the first, crossed hybrid handshakes": () => HandshakePair.begin(1, "hybrid"),
+  "a hybrid rekey by b": () => workingAnd("b initiates", "hybrid"),
 };
 
-async function workingAnd(fault: string): Promise<HandshakePair> {
-  const pair = await HandshakePair.working();
+async function workingAnd(fault: string, kind: HandshakeKind = "classic"): Promise<HandshakePair> {
+  const pair = await HandshakePair.working(1, kind);
   await FAULTS[fault]!(pair);
   return pair;
 }
@@ -110,7 +117,7 @@ async function randomStep(pair: HandshakePair): Promise<void> {
 
 describe("whatever happens", () => {
   it.each(sample(3, SEEDS))("the pair is safe, and recovers (seed %i)", { timeout: 120_000 }, async (seed) => {
-    const pair = await HandshakePair.begin(seed);
+    const pair = await HandshakePair.begin(seed, kindFor(seed));
     for (let round = 0; round < 4; round++) {
       for (let step = 0; step < 200; step++) await randomStep(pair);
       for (const host of pair.hosts) {
@@ -140,7 +147,7 @@ describe("a rekey", () => {
   });
 
   it.each(sample(3, SEEDS))("loses no data if handshakes are lost, replayed or crossed (seed %i)", async (seed) => {
-    const pair = await HandshakePair.working(seed);
+    const pair = await HandshakePair.working(seed, kindFor(seed));
     const { world } = pair;
     const dice = world.random;
     const keys = new Set<string | undefined>();
@@ -234,6 +241,26 @@ describe("after a restart", () => {
       pair.expectSafe();
     });
   });
+});
+
+it.each(["classic", "hybrid"] as const)("sends nothing to a stranger who replays %s messages while the keys work", async (kind) => {
+  const pair = await workingAnd("a initiates", kind);
+  await pair.pass(15);
+  await pair.b.keys!.rotate();
+  await pair.pass(15);
+  for (const sent of pair.recordedHandshakes) await pair.deliver({ ...sent, from: STRANGER });
+  expect(pair.world.recorded.filter(({ to }) => to === STRANGER)).toEqual([]);
+});
+
+it("lets in an idle peer that has moved while its clock and its disk went back", async () => {
+  const pair = await HandshakePair.working(1, "hybrid");
+  pair.a.ahead.wallMs = DAY_MS;
+  await pair.pass(15);
+  pair.a.ahead.wallMs = 0;
+  pair.world.nat.set(pair.a.address, { address: "198.51.100.1", port: 61000 });
+  await pair.restart(pair.a, true);
+  await pair.pass(8);
+  expect(await pair.talks()).toBe(true);
 });
 
 describe("a hundred replays a second", () => {

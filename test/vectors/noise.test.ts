@@ -1,11 +1,13 @@
-// The Noise handshake against the vector of Cacophony, a Noise library in Haskell, and against changed and forged messages.
+// The Noise handshakes against vectors of other libraries, and against changed and forged messages.
 //
-// cacophony.json has that one vector, with its source and licence.
+// cacophony.json has the classic one's vector from Cacophony, a library in Haskell. snow/ has the hybrid one's from snow, a library in
+// Rust, and the program that made it. Both name their source and licence.
 import { createCipheriv, createHash, createPrivateKey, createPublicKey, diffieHellman, hkdfSync } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { Initiator, type NoiseResult, type NoiseTerms, Responder } from "../../src/keys/handshake/noise.ts";
+import { BODY_BYTES, type HandshakeKind } from "../../src/datapath/handshakes/envelope.ts";
+import { Initiator, type NoiseResult, type NoiseTerms, type RandomSecret, Responder } from "../../src/keys/handshake/noise.ts";
 
 interface Message {
   readonly payload: string;
@@ -18,9 +20,11 @@ interface Vector {
   readonly init_prologue: string;
   readonly init_psks: readonly [string];
   readonly init_ephemeral: string;
+  readonly init_kem_seed?: string;
   readonly resp_prologue: string;
   readonly resp_psks: readonly [string];
   readonly resp_ephemeral: string;
+  readonly resp_kem_randomness?: string;
   readonly handshake_hash: string;
   readonly messages: readonly [Message, Message, ...Message[]];
 }
@@ -29,18 +33,69 @@ const KEY_BYTES = 32;
 const EMPTY: Buffer = Buffer.alloc(0);
 const hex = (text: string): Buffer => Buffer.from(text, "hex");
 
-const VECTOR: Vector = JSON.parse(readFileSync(join(import.meta.dirname, "cacophony.json"), "utf8")).vector;
-const INITIATOR_TERMS: NoiseTerms = { psk: hex(VECTOR.init_psks[0]), prologue: hex(VECTOR.init_prologue) };
-const RESPONDER_TERMS: NoiseTerms = { psk: hex(VECTOR.resp_psks[0]), prologue: hex(VECTOR.resp_prologue) };
-const INITIATION: Buffer = hex(VECTOR.messages[0].ciphertext);
-const INITIATION_PAYLOAD: Buffer = hex(VECTOR.messages[0].payload);
-const RESPONSE: Buffer = hex(VECTOR.messages[1].ciphertext);
-const RESPONSE_PAYLOAD: Buffer = hex(VECTOR.messages[1].payload);
+/** Returns a source that gives these bytes, 32 at a time. */
+function replaying(bytes: Buffer): RandomSecret {
+  const secrets = Array.from({ length: bytes.length / KEY_BYTES }, (_, at) => bytes.subarray(at * KEY_BYTES, (at + 1) * KEY_BYTES));
+  return () => secrets.shift()!;
+}
 
-const newInitiator = (terms: NoiseTerms = INITIATOR_TERMS): Initiator =>
-  new Initiator(terms, hex(VECTOR.init_ephemeral), INITIATION_PAYLOAD);
-const readInitiation = (message: Buffer): Responder | null => Responder.read(RESPONDER_TERMS, message);
-const respond = (responder: Responder): ReturnType<Responder["respond"]> => responder.respond(hex(VECTOR.resp_ephemeral), RESPONSE_PAYLOAD);
+/** A vector, and both sides with its inputs. */
+class KnownHandshake {
+  readonly kind: HandshakeKind;
+  readonly vector: Vector;
+  readonly initiatorTerms: NoiseTerms;
+  readonly responderTerms: NoiseTerms;
+  readonly initiation: Buffer;
+  readonly initiationPayload: Buffer;
+  readonly response: Buffer;
+  readonly responsePayload: Buffer;
+
+  constructor(kind: HandshakeKind, file: string) {
+    const vector: Vector = JSON.parse(readFileSync(join(import.meta.dirname, file), "utf8")).vector;
+    this.kind = kind;
+    this.vector = vector;
+    this.initiatorTerms = { psk: hex(vector.init_psks[0]), prologue: hex(vector.init_prologue) };
+    this.responderTerms = { psk: hex(vector.resp_psks[0]), prologue: hex(vector.resp_prologue) };
+    this.initiation = hex(vector.messages[0].ciphertext);
+    this.initiationPayload = hex(vector.messages[0].payload);
+    this.response = hex(vector.messages[1].ciphertext);
+    this.responsePayload = hex(vector.messages[1].payload);
+  }
+
+  initiatorSecrets(): Buffer {
+    return hex(this.vector.init_ephemeral + (this.vector.init_kem_seed ?? ""));
+  }
+
+  responderSecrets(): Buffer {
+    return hex(this.vector.resp_ephemeral + (this.vector.resp_kem_randomness ?? ""));
+  }
+
+  newInitiator(terms: NoiseTerms = this.initiatorTerms, secrets: Buffer = this.initiatorSecrets()): Initiator {
+    return new Initiator(this.kind, terms, replaying(secrets), this.initiationPayload);
+  }
+
+  readInitiation(message: Buffer): Responder | null {
+    return Responder.read(this.kind, this.responderTerms, message);
+  }
+
+  respond(responder: Responder, secrets: Buffer = this.responderSecrets()): ReturnType<Responder["respond"]> {
+    return responder.respond(replaying(secrets), this.responsePayload);
+  }
+
+  /** Checks the hash, and the keys by the transport messages. The initiator sends the first of them, and then the sides alternate. */
+  expectResult(result: NoiseResult | null | undefined, payload: Buffer): void {
+    expect(result).toMatchObject({ payload, handshakeHash: hex(this.vector.handshake_hash) });
+    const transport = this.vector.messages.slice(2);
+    expect(transport).toHaveLength(4);
+    for (const [at, message] of transport.entries()) {
+      const key = at % 2 === 0 ? result!.initiatorKey : result!.responderKey;
+      expect(encrypt(key, Math.floor(at / 2), EMPTY, hex(message.payload)).toString("hex")).toBe(message.ciphertext);
+    }
+  }
+}
+
+const CLASSIC = new KnownHandshake("classic", "cacophony.json");
+const HYBRID = new KnownHandshake("hybrid", "snow/vector.json");
 
 /** Noise's ENCRYPT for AESGCM (section 12.4). */
 function encrypt(key: Buffer, counter: number, aad: Buffer, plaintext: Buffer): Buffer {
@@ -50,77 +105,98 @@ function encrypt(key: Buffer, counter: number, aad: Buffer, plaintext: Buffer): 
   return Buffer.concat([cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** Checks the hash, and the keys by the transport messages. The initiator sends the first of them, and then the sides alternate. */
-function expectPublished(result: NoiseResult | null | undefined, payload: Buffer): void {
-  expect(result).toMatchObject({ payload, handshakeHash: hex(VECTOR.handshake_hash) });
-  const transport = VECTOR.messages.slice(2);
-  expect(transport).toHaveLength(4);
-  for (const [at, message] of transport.entries()) {
-    const key = at % 2 === 0 ? result!.initiatorKey : result!.responderKey;
-    expect(encrypt(key, Math.floor(at / 2), EMPTY, hex(message.payload)).toString("hex")).toBe(message.ciphertext);
-  }
-}
-
 function flipped(bytes: Uint8Array, bit: number): Buffer {
   const copy = Buffer.from(bytes);
   copy[bit >> 3]! ^= 1 << (bit & 7);
   return copy;
 }
 
-describe("the published vector", () => {
-  test("the initiator writes the first message, and gets the keys from the second", () => {
-    const initiator = newInitiator();
-    expect(initiator.message).toEqual(INITIATION);
-    expectPublished(initiator.readResponse(RESPONSE), RESPONSE_PAYLOAD);
+/** A hybrid message is long, so only one bit of each byte is flipped. */
+describe.each([
+  { known: CLASSIC, bitStep: 1 },
+  { known: HYBRID, bitStep: 8 },
+])("the $known.kind handshake", ({ known, bitStep }) => {
+  const { initiation, response, initiationPayload, responsePayload } = known;
+
+  test("the initiator writes the vector's first message, and gets the keys from the second", () => {
+    const initiator = known.newInitiator();
+    expect(initiator.message).toEqual(initiation);
+    known.expectResult(initiator.readResponse(response), responsePayload);
   });
 
-  test("the responder reads the first message, writes the second, and gets the keys", () => {
-    const responder = readInitiation(INITIATION);
-    expect(responder?.payload).toEqual(INITIATION_PAYLOAD);
-    const response = respond(responder!);
-    expect(response?.message).toEqual(RESPONSE);
-    expectPublished(response?.result, INITIATION_PAYLOAD);
-  });
-});
-
-describe("changed messages", () => {
-  test("an initiation with any flipped bit is refused", () => {
-    for (let bit = 0; bit < 8 * INITIATION.length; bit++) expect(readInitiation(flipped(INITIATION, bit)), `bit ${bit}`).toBeNull();
+  test("the responder reads the vector's first message, writes the second, and gets the keys", () => {
+    const responder = known.readInitiation(initiation);
+    expect(responder?.payload).toEqual(initiationPayload);
+    const answer = known.respond(responder!);
+    expect(answer?.message).toEqual(response);
+    known.expectResult(answer?.result, initiationPayload);
   });
 
-  test("a response with any flipped bit is refused, and the initiator still reads the right one", () => {
-    const initiator = newInitiator();
-    for (let bit = 0; bit < 8 * RESPONSE.length; bit++) expect(initiator.readResponse(flipped(RESPONSE, bit)), `bit ${bit}`).toBeNull();
-    expectPublished(initiator.readResponse(RESPONSE), RESPONSE_PAYLOAD);
+  test("the envelopes have room for the messages, with an SPI as their payload", () => {
+    const initiationBytes = initiation.length - initiationPayload.length + 4;
+    const responseBytes = response.length - responsePayload.length + 4;
+    expect(BODY_BYTES[known.kind]).toEqual({ initiation: initiationBytes, response: responseBytes });
+  });
+
+  test("both sides overwrite their random bytes", () => {
+    const secrets = [known.initiatorSecrets(), known.responderSecrets()] as const;
+    known.newInitiator(known.initiatorTerms, secrets[0]);
+    known.respond(known.readInitiation(initiation)!, secrets[1]);
+    for (const bytes of secrets) expect(bytes).toEqual(Buffer.alloc(bytes.length));
+  });
+
+  test("an erased initiator gets no keys", () => {
+    const initiator = known.newInitiator();
+    initiator.erase();
+    expect(initiator.readResponse(response)).toBeNull();
+  });
+
+  test("an initiation with a flipped bit is refused", () => {
+    for (let bit = 0; bit < 8 * initiation.length; bit += bitStep)
+      expect(known.readInitiation(flipped(initiation, bit)), `bit ${bit}`).toBeNull();
+  });
+
+  test("a response with a flipped bit is refused, and the initiator still reads the right one", () => {
+    const initiator = known.newInitiator();
+    for (let bit = 0; bit < 8 * response.length; bit += bitStep)
+      expect(initiator.readResponse(flipped(response, bit)), `bit ${bit}`).toBeNull();
+    known.expectResult(initiator.readResponse(response), responsePayload);
   });
 
   test("a short initiation is refused", () => {
-    for (let bytes = 0; bytes < INITIATION.length; bytes++)
-      expect(readInitiation(INITIATION.subarray(0, bytes)), `${bytes} bytes`).toBeNull();
+    for (let bytes = 0; bytes < initiation.length; bytes++)
+      expect(known.readInitiation(initiation.subarray(0, bytes)), `${bytes} bytes`).toBeNull();
   });
 
   test("a short response is refused, and the initiator still reads the right one", () => {
-    const initiator = newInitiator();
-    for (let bytes = 0; bytes < RESPONSE.length; bytes++)
-      expect(initiator.readResponse(RESPONSE.subarray(0, bytes)), `${bytes} bytes`).toBeNull();
-    expectPublished(initiator.readResponse(RESPONSE), RESPONSE_PAYLOAD);
+    const initiator = known.newInitiator();
+    for (let bytes = 0; bytes < response.length; bytes++)
+      expect(initiator.readResponse(response.subarray(0, bytes)), `${bytes} bytes`).toBeNull();
+    known.expectResult(initiator.readResponse(response), responsePayload);
   });
 
   test.each(["psk", "prologue"] as const)("both messages are refused with another %s", (field) => {
-    const terms: NoiseTerms = { ...INITIATOR_TERMS, [field]: flipped(INITIATOR_TERMS[field], 0) };
-    expect(Responder.read(terms, INITIATION)).toBeNull();
-    expect(newInitiator(terms).readResponse(RESPONSE)).toBeNull();
+    const terms: NoiseTerms = { ...known.initiatorTerms, [field]: flipped(known.initiatorTerms[field], 0) };
+    expect(Responder.read(known.kind, terms, initiation)).toBeNull();
+    expect(known.newInitiator(terms).readResponse(response)).toBeNull();
+  });
+
+  test("the initiation is refused as one of the other kind", () => {
+    expect(Responder.read(known.kind === "classic" ? "hybrid" : "classic", known.responderTerms, initiation)).toBeNull();
   });
 });
 
 /** Someone who knows the PSK, and so can give any public key a valid tag. It is a plain model of section 5.2. */
 class Forger {
-  #chainingKey: Buffer = Buffer.from(VECTOR.protocol_name);
-  #hash: Buffer = Buffer.from(VECTOR.protocol_name);
+  #chainingKey: Buffer;
+  #hash: Buffer;
 
-  constructor() {
-    this.#mixHash(INITIATOR_TERMS.prologue);
-    this.#mixHash(this.#mixKey(INITIATOR_TERMS.psk));
+  constructor({ vector, initiatorTerms }: KnownHandshake = CLASSIC) {
+    const name = Buffer.from(vector.protocol_name);
+    this.#hash = name.length === KEY_BYTES ? name : createHash("sha256").update(name).digest();
+    this.#chainingKey = this.#hash;
+    this.#mixHash(initiatorTerms.prologue);
+    this.#mixHash(this.#mixKey(initiatorTerms.psk));
   }
 
   #mixHash(data: Uint8Array): void {
@@ -143,15 +219,23 @@ class Forger {
     this.#mixHash(ciphertext);
     return Buffer.concat([publicKey, ciphertext]);
   }
+
+  writeHybridInitiation(publicKey: Buffer, kemPublicKey: Buffer, payload: Buffer): Buffer {
+    this.#mixHash(publicKey);
+    const key = this.#mixKey(publicKey);
+    const encryptedKem = encrypt(key, 0, this.#hash, kemPublicKey);
+    this.#mixHash(encryptedKem);
+    return Buffer.concat([publicKey, encryptedKem, encrypt(key, 1, this.#hash, payload)]);
+  }
 }
 
-const forgedInitiation = (publicKey: Buffer): Buffer => new Forger().write(publicKey, INITIATION_PAYLOAD);
+const forgedInitiation = (publicKey: Buffer): Buffer => new Forger().write(publicKey, CLASSIC.initiationPayload);
 
 /** Returns a response to the vector's initiation. */
 function forgedResponse(publicKey: Buffer, sharedSecret?: Buffer): Buffer {
   const forger = new Forger();
-  forger.write(INITIATION.subarray(0, KEY_BYTES), INITIATION_PAYLOAD);
-  return forger.write(publicKey, RESPONSE_PAYLOAD, sharedSecret);
+  forger.write(CLASSIC.initiation.subarray(0, KEY_BYTES), CLASSIC.initiationPayload);
+  return forger.write(publicKey, CLASSIC.responsePayload, sharedSecret);
 }
 
 /** X25519 gives zeros for these, whatever the private key is. The prime p is 2^255 - 19. */
@@ -170,11 +254,11 @@ const formsOf = (key: string): Buffer[] => [hex(key), flipped(hex(key), 255)];
 
 describe("public keys of low order", () => {
   test("the forger's tags are valid: it writes the vector's messages from the vector's keys", () => {
-    const initiatorPublic = INITIATION.subarray(0, KEY_BYTES);
-    const responderPublic = RESPONSE.subarray(0, KEY_BYTES);
+    const initiatorPublic = CLASSIC.initiation.subarray(0, KEY_BYTES);
+    const responderPublic = CLASSIC.response.subarray(0, KEY_BYTES);
     // The prefixes are DER (RFC 8410).
     const privateKey = createPrivateKey({
-      key: hex(`302e020100300506032b656e04220420${VECTOR.init_ephemeral}`),
+      key: hex(`302e020100300506032b656e04220420${CLASSIC.vector.init_ephemeral}`),
       format: "der",
       type: "pkcs8",
     });
@@ -183,25 +267,33 @@ describe("public keys of low order", () => {
       format: "der",
       type: "spki",
     });
-    expect(forgedInitiation(initiatorPublic)).toEqual(INITIATION);
-    expect(forgedResponse(responderPublic, diffieHellman({ privateKey, publicKey }))).toEqual(RESPONSE);
+    expect(forgedInitiation(initiatorPublic)).toEqual(CLASSIC.initiation);
+    expect(forgedResponse(responderPublic, diffieHellman({ privateKey, publicKey }))).toEqual(CLASSIC.response);
   });
 
   test.each(Object.entries(LOW_ORDER))("an initiation with the key %s gets no response", (_name, key) => {
     for (const publicKey of formsOf(key)) {
-      const responder = readInitiation(forgedInitiation(publicKey));
-      expect(responder?.payload).toEqual(INITIATION_PAYLOAD);
-      expect(respond(responder!)).toBeNull();
+      const responder = CLASSIC.readInitiation(forgedInitiation(publicKey));
+      expect(responder?.payload).toEqual(CLASSIC.initiationPayload);
+      expect(CLASSIC.respond(responder!)).toBeNull();
     }
   });
 
   test.each(Object.entries(LOW_ORDER))("a response with the key %s is refused", (_name, key) => {
-    const initiator = newInitiator();
+    const initiator = CLASSIC.newInitiator();
     for (const publicKey of formsOf(key)) {
       expect(initiator.readResponse(forgedResponse(publicKey, Buffer.alloc(KEY_BYTES)))).toBeNull();
       // An initiator that went on after a failed X25519 would accept this one.
       expect(initiator.readResponse(forgedResponse(publicKey))).toBeNull();
     }
-    expectPublished(initiator.readResponse(RESPONSE), RESPONSE_PAYLOAD);
+    CLASSIC.expectResult(initiator.readResponse(CLASSIC.response), CLASSIC.responsePayload);
   });
+});
+
+test("an initiation whose key for ML-KEM has a coefficient beyond the modulus gets no response", () => {
+  const publicKey = HYBRID.initiation.subarray(0, KEY_BYTES);
+  const initiation = new Forger(HYBRID).writeHybridInitiation(publicKey, Buffer.alloc(1184, 0xff), HYBRID.initiationPayload);
+  const responder = HYBRID.readInitiation(initiation);
+  expect(responder?.payload).toEqual(HYBRID.initiationPayload);
+  expect(HYBRID.respond(responder!)).toBeNull();
 });

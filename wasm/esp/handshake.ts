@@ -5,16 +5,19 @@
 import { HANDSHAKE_BUFFER, HANDSHAKE_OFFSET, HANDSHAKE_RECORD_LENGTH } from "../shared/abi";
 import { AEAD_OPS } from "../shared/aead";
 import { HANDSHAKES, HANDSHAKES_LENGTH } from "../shared/layout";
-import { HANDSHAKE_LENGTH, HANDSHAKE_SPI_MIN, HANDSHAKE_VERSION } from "../shared/protocol";
+import {
+  HANDSHAKE_CLASSIC_LENGTH, HANDSHAKE_CLASSIC_VERSION, HANDSHAKE_HYBRID_LENGTH, HANDSHAKE_HYBRID_VERSION, HANDSHAKE_SPI_MIN,
+} from "../shared/protocol";
 import * as esp from "../wire/esp";
 
 const FIRST = 8;
 if (FIRST + AEAD_OPS * HANDSHAKE_RECORD_LENGTH > HANDSHAKES_LENGTH) ERROR("HANDSHAKES outgrows its region");
 
-/** Reports whether the `length` bytes at `p` have the form of a handshake's message. */
+/** Reports whether the `length` bytes at `p` have the form of a handshake's message, or of a part of one. */
 export function isMessage(p: usize, length: u32): bool {
-  if (length != <u32>HANDSHAKE_LENGTH || esp.spi(p) < <u32>HANDSHAKE_SPI_MIN) return false;
-  return esp.sequence(p) == 0 && <u32>load<u8>(p + esp.LENGTH) == <u32>HANDSHAKE_VERSION;
+  if (length != <u32>HANDSHAKE_CLASSIC_LENGTH && length != <u32>HANDSHAKE_HYBRID_LENGTH) return false;
+  const version = length == <u32>HANDSHAKE_CLASSIC_LENGTH ? <u32>HANDSHAKE_CLASSIC_VERSION : <u32>HANDSHAKE_HYBRID_VERSION;
+  return esp.spi(p) >= <u32>HANDSHAKE_SPI_MIN && esp.sequence(p) == 0 && <u32>load<u8>(p + esp.LENGTH) == version;
 }
 
 /** Empties the list at the start of a batch. */

@@ -38,8 +38,10 @@ export const ESP_IV_LENGTH = 8;
 /** Pad length and next header. */
 export const ESP_TRAILER_LENGTH = 2;
 /** What tells a message of Weft's handshake from ESP (src/datapath/handshakes/envelope.ts). */
-export const HANDSHAKE_LENGTH = 96;
 export const HANDSHAKE_SPI_MIN = 0xe0000000;
-export const HANDSHAKE_VERSION = 1;
+export const HANDSHAKE_CLASSIC_VERSION = 1;
+export const HANDSHAKE_CLASSIC_LENGTH = 96;
+export const HANDSHAKE_HYBRID_VERSION = 2;
+export const HANDSHAKE_HYBRID_LENGTH = 678;
 /** SPIs 1-255 are reserved, 0 means none (RFC 4303 section 2.1). */
 export const SPI_MIN = 256;

@@ -1,14 +1,16 @@
 // Decides which messages of handshakes reach the key service. It is pure: the caller passes the time.
 //
-//   sender id known? ─> may its time pass? ─> may a MAC fail? ─> MAC valid? ─> passes
-//   one lookup          limits of replays     limits of forgeries  one HMAC
+//   sender id known? ─> may its time pass? ─> may a MAC fail? ─> MAC valid? ─> message whole? ─> passes
+//   one lookup          limits of replays     limits of forgeries  one HMAC    part-buffer.ts
 //
 // Anyone who has seen a message knows its sender id, and can replay it or forge others. Replays have a valid MAC, so only their time tells
 // them apart. They are limited and not refused, because a sender uses several paths at once, and its clock may go back.
+// These limits count messages, so the part that completes one is free.
 //
 // Only MACs that fail are charged. When forgeries have used up the common budget, each sender and each source address still has a small
 // one of its own. So a flood only competes with a real message if it has that sender's id, and that sender's address or very many others.
-import { type HandshakeMessage, type HandshakeSender, openEnvelope, senderIdOf, timeOf } from "./envelope.ts";
+import { classicMessageIn, type HandshakeMessage, type HandshakeSender, isAuthentic, kindOf, senderIdOf, timeOf } from "./envelope.ts";
+import { PartBuffer } from "./part-buffer.ts";
 import { TokenBucket } from "./token-bucket.ts";
 
 export const FORGERIES_PER_S = 20_000;
@@ -35,6 +37,7 @@ interface Expected {
   readonly forgeries: TokenBucket;
   readonly repeats: TokenBucket;
   readonly earlier: TokenBucket;
+  readonly parts: PartBuffer;
   /** The latest time in a valid message, by the sender's clock. */
   latestMs: number;
   /** When that message first arrived, by this host's clock. */
@@ -71,6 +74,7 @@ export class HandshakeFilter {
       forgeries: new TokenBucket(FORGERIES_PER_SENDER_S),
       repeats: new TokenBucket(REPEATS_PER_SENDER_S),
       earlier: new TokenBucket(EARLIER_PER_SENDER_S),
+      parts: new PartBuffer(),
       latestMs: -1,
       arrivedMs: 0,
     };
@@ -84,21 +88,26 @@ export class HandshakeFilter {
     for (const other of this.#byPeer.values()) if (other.sender.id === sender.id) this.#byId.set(sender.id, other);
   }
 
-  /** Returns the message in a datagram, or null if it is refused. `nowMs` is monotonic. `source`: any number for the source address. */
+  /**
+   * Returns the message that a datagram has or completes. Null: it is refused, or the other part is missing. `nowMs` is monotonic.
+   * `source`: any number for the source address.
+   */
   admit(datagram: Uint8Array, nowMs: number, source: number = 0): Admitted | null {
     const senderId = senderIdOf(datagram);
     const expected = senderId === null ? undefined : this.#byId.get(senderId);
     if (expected === undefined) return null;
     // The time isn't authentic yet, so it changes nothing until the MAC is checked.
     const timeMs = timeOf(datagram);
-    if (!this.#mayPass(expected, timeMs, nowMs) || !this.#mayFail(expected, source, nowMs)) return null;
-    const message = openEnvelope(expected.sender.macKey, datagram);
-    if (message === null) {
+    const isFree = timeMs <= expected.latestMs && expected.parts.awaits(datagram);
+    if (!isFree && !this.#mayPass(expected, timeMs, nowMs)) return null;
+    if (!this.#mayFail(expected, source, nowMs)) return null;
+    if (!isAuthentic(expected.sender.macKey, datagram)) {
       this.#failed(expected, source, nowMs);
       return null;
     }
-    this.#passed(expected, timeMs, nowMs);
-    return { peer: expected.peer, senderId: expected.sender.id, message };
+    if (!isFree) this.#passed(expected, timeMs, nowMs);
+    const message = kindOf(datagram) === "classic" ? classicMessageIn(datagram) : expected.parts.add(datagram, nowMs);
+    return message === null ? null : { peer: expected.peer, senderId: expected.sender.id, message };
   }
 
   #mayPass(expected: Expected, timeMs: number, nowMs: number): boolean {

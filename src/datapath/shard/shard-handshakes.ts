@@ -9,7 +9,7 @@ import {
 } from "../../../wasm/shared/abi.ts";
 import { HANDSHAKES } from "../../../wasm/shared/layout.ts";
 import { readAddress } from "../address-codec.ts";
-import { ENVELOPE_BYTES } from "../handshakes/envelope.ts";
+import { envelopeBytesOf, VERSION_AT } from "../handshakes/envelope.ts";
 import { HandshakeFilter } from "../handshakes/filter.ts";
 import type { Views } from "../memory.ts";
 import type { ExpectedSender, ReceivedHandshake } from "../messages.ts";
@@ -47,7 +47,9 @@ export class ShardHandshakes {
       const buffer = data.getUint32(record + HANDSHAKE_BUFFER, true);
       const offset = data.getUint32(record + HANDSHAKE_OFFSET, true);
       const address = buffer + RX_SENDER_ADDRESS;
-      const admitted = this.#filter.admit(bytes.subarray(offset, offset + ENVELOPE_BYTES), nowMs, sourceAt(data, address));
+      // The engine only lists datagrams that have the length of their version.
+      const datagram = bytes.subarray(offset, offset + envelopeBytesOf(bytes[offset + VERSION_AT]!)!);
+      const admitted = this.#filter.admit(datagram, nowMs, sourceAt(data, address));
       if (admitted === null) continue;
       this.#admitted.push({
         ...admitted,

@@ -2,13 +2,15 @@
 //
 //   a handshake starts   without keys, each hour, near a key's limits, when the peer is silent, and before a change of path
 //   its initiation goes  where ESP goes. While no keys work, also to the peer's own address, and with each ping of the search for a path
+//   its kind is          hybrid in a cluster, unless the peer's row says 0.7.0, and classic with a static peer
 //   new keys are         confirmed by a ping, which the peer answers under them
 //
 // If a declaration fails, it is unknown what the datapath has. The peer is then stale, and `renew` starts without keys.
 import { hasCode } from "../../base/errors.ts";
 import type { AssociationDeclaration } from "../../datapath/declarations.ts";
-import { type HandshakeMessage, sealEnvelope } from "../../datapath/handshakes/envelope.ts";
+import { type HandshakeMessage, sealEnvelopes } from "../../datapath/handshakes/envelope.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
+import { HANDSHAKES_WITH_PREVIOUS_RELEASE } from "../../previous-release/handshakes.ts";
 import type { SeedSecret } from "../key-service.ts";
 import { isNowhere, isSameRemote, ProbeSchedule, sourceOf } from "../paths/liveness.ts";
 import { decodeNote } from "../paths/notes.ts";
@@ -20,7 +22,7 @@ import { RateLimit } from "../rate-limit.ts";
 import { fingerprint, hasEqualNames, seedClaims } from "../seeds.ts";
 import type { MessageClock } from "./message-clock.ts";
 import { PairSecrets } from "./pair-secrets.ts";
-import { Session, type SessionKeys } from "./session.ts";
+import { type HandshakeKinds, Session, type SessionKeys } from "./session.ts";
 import { associationId, takeAssociation } from "./session-associations.ts";
 import type { PeerSessions } from "./spis.ts";
 import { StoredAddress } from "./stored-address.ts";
@@ -33,8 +35,10 @@ const CONFIRM_MS = 3000;
 /** An initiation is repeated at each tick for the first time, and then with the second as its pause. */
 const EAGER_MS = 10_000;
 const RETRY_MS = 5000;
-/** How often the peer's traffic under lost keys repeats it, per second. */
+/** How often the peer's traffic under lost keys, or a refused initiation, repeats it each second. */
 const REPEATS_PER_SECOND = 5;
+/** How many pings replays can cause each second. */
+const TESTS_PER_SECOND = 1;
 /** How long a change of path waits for its new keys. */
 const MOVE_MS = 500;
 
@@ -42,6 +46,8 @@ export interface HandshakeHost extends PeerHost {
   /** Returns a number that no keys have had in this process. */
   nextSerial(): number;
   hasFastAes(): boolean;
+  /** Reports whether the row of the cluster's host with this id says 0.7.0. */
+  awaitsUpgrade(id: string): boolean;
   readonly messageClock: MessageClock;
   readonly peerSessions: PeerSessions;
 }
@@ -53,12 +59,14 @@ export class HandshakePeer implements Peer {
   readonly #host: HandshakeHost;
   readonly #vxlanPort: number;
   readonly #secret: SeedSecret;
+  readonly #isOfCluster: boolean;
   readonly #hasEqualNames: boolean;
   readonly #built: BuiltAssociations;
   readonly #route: Route;
   readonly #storedAddress: StoredAddress;
   readonly #probes = new ProbeSchedule();
   readonly #repeats = new RateLimit(REPEATS_PER_SECOND);
+  readonly #tests = new RateLimit(TESTS_PER_SECOND);
   /** The number of the last ping to each place that the current initiation has gone with. */
   readonly #pings = new Map<string, number>();
   /** Null before the first `renew`. */
@@ -72,11 +80,12 @@ export class HandshakePeer implements Peer {
   /** When ESP takes the search's new path even without new keys. */
   #moveMs: number | null = null;
 
-  constructor(host: HandshakeHost, address: string, vxlanPort: number, secret: SeedSecret) {
+  constructor(host: HandshakeHost, address: string, vxlanPort: number, secret: SeedSecret, isOfCluster: boolean) {
     this.address = address;
     this.#host = host;
     this.#vxlanPort = vxlanPort;
     this.#secret = secret;
+    this.#isOfCluster = isOfCluster;
     this.claims = seedClaims(secret, address, host.underlayAddresses);
     this.#hasEqualNames = hasEqualNames(secret, address, host.underlayAddresses);
     this.#built = new BuiltAssociations(host.clock);
@@ -85,9 +94,11 @@ export class HandshakePeer implements Peer {
   }
 
   get view(): Peer["view"] {
+    const kind = this.#session?.current?.kind;
     return {
       address: this.address,
       kind: "seed",
+      ...(kind !== undefined && { handshake: kind }),
       ...(this.#hasEqualNames && { obstacle: "equal-ids" }),
       transport: this.#secret.transport,
       vxlanPort: this.#vxlanPort,
@@ -139,6 +150,13 @@ export class HandshakePeer implements Peer {
     return this.#session!.isConfirmed && !this.#route.isSilent;
   }
 
+  /** Nothing but the peer's row allows a cluster's pair a classic handshake. If the row is unknown, it gets none. */
+  get #kinds(): HandshakeKinds {
+    if (!this.#isOfCluster) return ["classic"];
+    const { peerId } = this.#secret;
+    return peerId !== null && this.#host.awaitsUpgrade(peerId) ? HANDSHAKES_WITH_PREVIOUS_RELEASE : ["hybrid"];
+  }
+
   // ── keys ──
 
   async renew(): Promise<void> {
@@ -147,6 +165,7 @@ export class HandshakePeer implements Peer {
     const isFirst = this.#session === null;
     this.#session?.destroy();
     this.#session = new Session(secrets, {
+      kinds: () => this.#kinds,
       random: () => this.#host.random(),
       nextSerial: () => this.#host.nextSerial(),
       nextTimeMs: () => this.#host.messageClock.next(),
@@ -227,7 +246,7 @@ export class HandshakePeer implements Peer {
     if (this.isStale || isNowhere(place)) return;
     const { secrets, spi } = this.#session!;
     const to = this.#route.isUdp ? place : { address: this.address, port: 0 };
-    await this.#host.datapath.sendHandshake(sealEnvelope(secrets.ownSender, spi, message), to);
+    await Promise.all(sealEnvelopes(secrets.ownSender, spi, message).map((datagram) => this.#host.datapath.sendHandshake(datagram, to)));
   }
 
   async #sendInitiation(place: SocketAddress): Promise<void> {
@@ -261,14 +280,28 @@ export class HandshakePeer implements Peer {
   async #receive(message: HandshakeMessage, source: SocketAddress): Promise<void> {
     const session = this.#session!;
     const wasWorking = this.#isWorking;
-    const outcome = session.receive(message, this.#nowMs());
+    const outcome = session.receive(message, this.#nowMs(), wasWorking && source.address !== this.#route.remote.address);
     if (outcome.kind === "ignored") return;
+    if (outcome.kind === "doubted") return await this.#testPeer();
+    if (outcome.kind === "refused") return await this.#initiateTowards(source);
     if (outcome.kind === "completed") return await this.#completed(source, wasWorking);
     if (outcome.kind === "answered") {
       if (!(await this.#declareNext())) return;
       await this.#route.registerWithRelayAt(source, session.spi);
     }
     await this.#send(outcome.reply, source);
+  }
+
+  /** A peer that doesn't answer soon counts as silent. Its initiations are then answered wherever they come from. */
+  async #testPeer(): Promise<void> {
+    if (this.#tests.take(this.#nowMs())) await this.#route.ping();
+  }
+
+  async #initiateTowards(source: SocketAddress): Promise<void> {
+    if (!this.#repeats.take(this.#nowMs())) return;
+    this.#session!.initiate(this.#nowMs());
+    await this.#route.registerWithRelayAt(source, this.#session!.spi);
+    await this.#sendInitiation(source);
   }
 
   /** Returns false if other keys, such as manual ones, have the SPI. The datapath is unchanged, and the peer will choose another. */
@@ -357,8 +390,8 @@ export class HandshakePeer implements Peer {
   }
 
   #needsKeys(nowMs: number): boolean {
-    const { current, isConfirmed, secrets } = this.#session!;
-    if (current === null) return true;
+    const { current, isConfirmed, isOfFormerKind, secrets } = this.#session!;
+    if (current === null || isOfFormerKind) return true;
     const ageMs = nowMs - current.madeMs;
     if (!isConfirmed) return ageMs >= CONFIRM_MS;
     const rekeyMs = Math.min(this.#host.limits.rekeyS, REKEY_MAX_S) * 1000;

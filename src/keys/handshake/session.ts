@@ -7,7 +7,7 @@
 //
 // This host only sends with `current`, and receives with all three. An initiation may be a replay, so it only ever changes `next`.
 import type { EspAlgorithm } from "../../datapath/declarations.ts";
-import type { CipherWish, HandshakeMessage } from "../../datapath/handshakes/envelope.ts";
+import type { CipherWish, HandshakeKind, HandshakeMessage } from "../../datapath/handshakes/envelope.ts";
 import type { KeyMaterial } from "../../datapath/key-material.ts";
 import { Initiator, Responder } from "./noise.ts";
 import type { PairSecrets } from "./pair-secrets.ts";
@@ -33,10 +33,17 @@ export interface DirectionKey {
 export interface SessionKeys {
   /** Unique in this process. */
   readonly serial: number;
+  readonly kind: HandshakeKind;
   readonly algorithm: EspAlgorithm;
   readonly in: DirectionKey;
   readonly out: DirectionKey;
   readonly madeMs: number;
+}
+
+/** A key from Noise's `Split()`, and its SPI. */
+interface SplitKey {
+  readonly spi: number;
+  readonly key: Buffer;
 }
 
 /** What stays the same when a message is repeated. */
@@ -61,6 +68,10 @@ interface Answered {
 
 export type Outcome =
   | { readonly kind: "ignored" }
+  /** The peer may still take this host for 0.7.0, and wait for an answer. Initiate towards the message's source. */
+  | { readonly kind: "refused" }
+  /** It is probably a replay, but the peer may also have moved while its clock went back. Test whether the peer still answers. */
+  | { readonly kind: "doubted" }
   /** Send this to the message's source. */
   | { readonly kind: "repeated"; readonly reply: HandshakeMessage }
   /** The same, but first declare the keys, because `next` is new. */
@@ -70,7 +81,11 @@ export type Outcome =
 
 const IGNORED: Outcome = { kind: "ignored" };
 
+/** The kinds of handshake that a host answers. It initiates the first. */
+export type HandshakeKinds = readonly [HandshakeKind, ...HandshakeKind[]];
+
 export interface SessionSources {
+  kinds(): HandshakeKinds;
   /** Returns 32 new bytes. */
   random(): Buffer;
   nextSerial(): number;
@@ -127,13 +142,27 @@ export class Session {
     return this.#attempt;
   }
 
-  /** Starts a handshake, unless one is in progress. */
+  /** Whether the attempt or the current keys are of a kind that this host wouldn't make any more. */
+  get isOfFormerKind(): boolean {
+    const kinds = this.#sources.kinds();
+    if (this.#attempt !== null) return this.#attempt.initiator.kind !== kinds[0];
+    return this.#current !== null && !kinds.includes(this.#current.kind);
+  }
+
+  /** Starts a handshake, unless one of the right kind is in progress. */
   initiate(nowMs: number): void {
-    if (this.#attempt !== null) return;
+    const [kind] = this.#sources.kinds();
+    if (this.#attempt?.initiator.kind === kind) return;
+    this.#endAttempt();
     const outSpi = this.#freeSpi(this.#next?.keys.out.spi);
-    const initiator = new Initiator(this.secrets.asInitiator, this.#sources.random(), spiPayload(outSpi));
+    const initiator = new Initiator(kind, this.secrets.asInitiator, () => this.#sources.random(), spiPayload(outSpi));
     const wish = this.#sources.hasFastAes() ? "either" : "chacha";
     this.#attempt = { initiator, outSpi, wish, begunMs: nowMs, crossedMs: null };
+  }
+
+  #endAttempt(): void {
+    this.#attempt?.initiator.erase();
+    this.#attempt = null;
   }
 
   /** Returns the attempt's message. Each copy has a new time, so that replays of earlier ones don't compete with it. */
@@ -144,7 +173,7 @@ export class Session {
   /** Starts a handshake with other SPIs, because a relay or the peer may use these for something else. */
   changeSpi(nowMs: number): void {
     this.#spi = sessionSpiFrom(this.#sources.random());
-    this.#attempt = null;
+    this.#endAttempt();
     this.#retireNext();
     this.initiate(nowMs);
   }
@@ -161,34 +190,39 @@ export class Session {
     return { ...content, timeMs: this.#ownTimeMs };
   }
 
-  /** Takes a message whose envelope is authentic. */
-  receive(message: HandshakeMessage, nowMs: number): Outcome {
-    const { type, timeMs } = message;
+  /** Takes a message whose envelope is authentic. `isFromElsewhere`: the keys work, and the peer isn't at the message's source. */
+  receive(message: HandshakeMessage, nowMs: number, isFromElsewhere: boolean): Outcome {
+    const { kind, type, timeMs } = message;
     const isNewest = timeMs > this.#peerTimeMs;
     this.#peerTimeMs = Math.max(this.#peerTimeMs, timeMs);
-    return type === "initiation" ? this.#answer(message, isNewest, nowMs) : this.#complete(message, nowMs);
+    const isAllowed = this.#sources.kinds().includes(kind);
+    if (type === "response") return isAllowed ? this.#complete(message, nowMs) : IGNORED;
+    // An answer would tell anybody with a recorded message that this host is at the address.
+    if (!isNewest && isFromElsewhere) return { kind: "doubted" };
+    if (isAllowed) return this.#answer(message, isNewest, nowMs);
+    return isNewest && kind === "classic" ? { kind: "refused" } : IGNORED;
   }
 
   /** What answers a possible replay gets no new time, so that it can't be used to overtake a real message. */
-  #answer({ body: initiation, cipher: wish }: HandshakeMessage, isNewest: boolean, nowMs: number): Outcome {
+  #answer({ kind, body: initiation, cipher: wish }: HandshakeMessage, isNewest: boolean, nowMs: number): Outcome {
     if (this.#next !== null && Buffer.compare(initiation, this.#next.initiation) === 0) {
       if (isNewest) this.#next.askedMs = nowMs;
       return { kind: "repeated", reply: this.#message(this.#next.response, isNewest) };
     }
-    if (this.#insists(nowMs)) return { kind: "repeated", reply: this.#message(initiationOf(this.#attempt!), isNewest) };
-    const responder = Responder.read(this.secrets.asResponder, initiation);
+    if (this.#insists(kind, nowMs)) return { kind: "repeated", reply: this.#message(initiationOf(this.#attempt!), isNewest) };
+    const responder = Responder.read(kind, this.secrets.asResponder, initiation);
     const inSpi = responder === null ? null : this.#spiOfPeer(responder.payload);
     if (responder === null || inSpi === null || !this.#mayBeNext(inSpi, isNewest, nowMs)) return IGNORED;
     const outSpi = this.#freeSpi(this.#attempt?.outSpi);
-    const response = responder.respond(this.#sources.random(), spiPayload(outSpi));
+    const response = responder.respond(() => this.#sources.random(), spiPayload(outSpi));
     if (response === null) return IGNORED;
 
     this.dropNext();
     this.#dropRetired((keys) => keys.in.spi === inSpi);
     const { initiatorKey, responderKey } = response.result;
     const cipher = this.#chooseCipher(wish);
-    const keys = this.#keys(cipher, { spi: inSpi, key: initiatorKey }, { spi: outSpi, key: responderKey }, nowMs);
-    this.#next = { keys, initiation, response: { type: "response", cipher, body: response.message }, askedMs: nowMs };
+    const keys = this.#keys({ kind, cipher }, { spi: inSpi, key: initiatorKey }, { spi: outSpi, key: responderKey }, nowMs);
+    this.#next = { keys, initiation, response: { kind, type: "response", cipher, body: response.message }, askedMs: nowMs };
     return { kind: "answered", reply: this.#message(this.#next.response, isNewest) };
   }
 
@@ -204,8 +238,8 @@ export class Session {
   }
 
   /** Reports whether this host sends its own initiation in place of a response. It gives way if the peer doesn't answer that. */
-  #insists(nowMs: number): boolean {
-    if (this.#attempt === null || !this.secrets.leads) return false;
+  #insists(kind: HandshakeKind, nowMs: number): boolean {
+    if (this.#attempt?.initiator.kind !== kind || !this.secrets.leads) return false;
     this.#attempt.crossedMs ??= nowMs;
     return nowMs - this.#attempt.crossedMs < INSIST_MS;
   }
@@ -218,12 +252,13 @@ export class Session {
     return !isNextProtected && !this.#retired.some((keys) => keys.in.spi === inSpi);
   }
 
-  #complete({ body: response, cipher }: HandshakeMessage, nowMs: number): Outcome {
-    const result = this.#attempt?.initiator.readResponse(response) ?? null;
+  #complete(response: HandshakeMessage, nowMs: number): Outcome {
+    if (this.#attempt?.initiator.kind !== response.kind) return IGNORED;
+    const result = this.#attempt.initiator.readResponse(response.body);
     const inSpi = result === null ? null : this.#spiOfPeer(result.payload);
     if (result === null || inSpi === null) return IGNORED;
-    const outbound = { spi: this.#attempt!.outSpi, key: result.initiatorKey };
-    const keys = this.#keys(cipher, { spi: inSpi, key: result.responderKey }, outbound, nowMs);
+    const outbound = { spi: this.#attempt.outSpi, key: result.initiatorKey };
+    const keys = this.#keys(response, { spi: inSpi, key: result.responderKey }, outbound, nowMs);
     // If both handshakes complete, the hosts mustn't each change to the other's keys.
     this.#retireNext();
     this.#makeCurrent(keys);
@@ -231,10 +266,11 @@ export class Session {
     return { kind: "completed" };
   }
 
-  #keys(cipher: CipherWish, inbound: { spi: number; key: Buffer }, outbound: { spi: number; key: Buffer }, nowMs: number): SessionKeys {
+  #keys({ kind, cipher }: Pick<HandshakeMessage, "kind" | "cipher">, inbound: SplitKey, outbound: SplitKey, nowMs: number): SessionKeys {
     const algorithm = cipher === "chacha" ? "chacha20-poly1305" : this.secrets.algorithm;
     return {
       serial: this.#sources.nextSerial(),
+      kind,
       algorithm,
       in: { spi: inbound.spi, key: this.secrets.espKey(inbound.key, algorithm) },
       out: { spi: outbound.spi, key: this.secrets.espKey(outbound.key, algorithm) },
@@ -255,7 +291,7 @@ export class Session {
     if (this.#current !== null) this.#retire(this.#current);
     this.#current = keys;
     this.#confirmedMs = null;
-    this.#attempt = null;
+    this.#endAttempt();
   }
 
   #retire(keys: SessionKeys): void {
@@ -299,14 +335,19 @@ export class Session {
 
   /** Erases all keys, and the attempt. */
   destroy(): void {
-    this.#attempt = null;
+    this.#endAttempt();
     this.dropNext();
     this.#dropCurrent();
     this.#dropRetired(() => true);
   }
 }
 
-const initiationOf = ({ initiator, wish }: Attempt): MessageContent => ({ type: "initiation", cipher: wish, body: initiator.message });
+const initiationOf = ({ initiator, wish }: Attempt): MessageContent => ({
+  kind: initiator.kind,
+  type: "initiation",
+  cipher: wish,
+  body: initiator.message,
+});
 
 function erase(keys: SessionKeys): void {
   keys.in.key.destroy();

@@ -1,5 +1,5 @@
 // Messages of handshakes for tests of their transport. Their bodies mean nothing.
-import { BODY_BYTES, type HandshakeMessage, type HandshakeSender, sealEnvelope } from "../../../src/datapath/handshakes/envelope.ts";
+import { BODY_BYTES, type HandshakeMessage, type HandshakeSender, sealEnvelopes } from "../../../src/datapath/handshakes/envelope.ts";
 
 export const SESSION_SPI = 0x8123_4567;
 
@@ -13,11 +13,28 @@ export const senderOf = (number: number): HandshakeSender => ({
 export const forgerOf = ({ id }: HandshakeSender): HandshakeSender => ({ id, macKey: new Uint8Array(32) });
 
 export const messageAt = (timeMs: number): HandshakeMessage => ({
+  kind: "classic",
   type: "initiation",
   cipher: "either",
   timeMs,
-  body: new Uint8Array(BODY_BYTES).fill(7),
+  body: new Uint8Array(BODY_BYTES.classic.initiation).fill(7),
 });
 
 /** The message with this time, in its envelope. */
-export const datagramAt = (sender: HandshakeSender, timeMs: number): Uint8Array => sealEnvelope(sender, SESSION_SPI, messageAt(timeMs));
+export const datagramAt = (sender: HandshakeSender, timeMs: number): Uint8Array =>
+  sealEnvelopes(sender, SESSION_SPI, messageAt(timeMs))[0]!;
+
+/** Messages with different numbers have different ids. */
+export const hybridMessageAt = (timeMs: number, number = 0, type: HandshakeMessage["type"] = "initiation"): HandshakeMessage => ({
+  kind: "hybrid",
+  type,
+  cipher: "either",
+  timeMs,
+  body: Uint8Array.from({ length: BODY_BYTES.hybrid[type] }, (_, at) => (at + number) % 251),
+});
+
+export type HybridParts = [Uint8Array, Uint8Array];
+
+/** The two datagrams of a hybrid initiation. */
+export const partsAt = (sender: HandshakeSender, timeMs: number, number = 0): HybridParts =>
+  sealEnvelopes(sender, SESSION_SPI, hybridMessageAt(timeMs, number)) as HybridParts;

@@ -1,5 +1,6 @@
 // The key service's twin: remembers which peers have secrets, and gives figures that a test sets. `stored` outlives a restart.
 import { KeyedInputs } from "../../../src/base/tracked.ts";
+import type { HandshakeKind } from "../../../src/datapath/handshakes/envelope.ts";
 import type {
   AssociationView,
   KeyedPeer,
@@ -30,6 +31,8 @@ export class MemoryKeys implements KeyService {
   /** When their keys came into use. */
   since = "2026-01-31T12:00:00.000Z";
   heard = true;
+  /** The kind that has made the keys of peers with a seed. Null: they have none. */
+  handshake: HandshakeKind | null = "classic";
   /** Whether peers complete the handshake of a rotation. */
   answers = true;
   traffic: PeerTraffic = { heardAt: null, sentSince: 0 };
@@ -76,6 +79,7 @@ export class MemoryKeys implements KeyService {
       return {
         address,
         kind: secret.kind,
+        ...(secret.kind === "seed" && this.handshake !== null && { handshake: this.handshake }),
         transport,
         vxlanPort,
         index: secret.kind === "seed" ? 7 + (this.answers ? this.rotations : 0) : null,

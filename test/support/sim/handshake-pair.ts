@@ -1,5 +1,6 @@
-// Two static peers that make handshakes, on a simulated network (key-world.ts).
+// Two hosts that make handshakes, on a simulated network (key-world.ts). They are static peers, or for hybrid ones hosts of a cluster.
 import { expect } from "vitest";
+import type { HandshakeKind } from "../../../src/datapath/handshakes/envelope.ts";
 import { random } from "../random.ts";
 import { isHandshake, type Sent, SimHost, seedSecret, World } from "./key-world.ts";
 
@@ -18,19 +19,21 @@ export class HandshakePair {
   }
 
   /** Both initiations are still on the wire. */
-  static async begin(seed = 1): Promise<HandshakePair> {
+  static async begin(seed = 1, kind: HandshakeKind = "classic"): Promise<HandshakePair> {
     const pair = new HandshakePair(seed);
     for (const host of pair.hosts) {
       host.rekeyS = 43_200;
       await host.start();
-      await host.keys!.setPeer(pair.otherThan(host).address, 4789, seedSecret(SEED));
+      const { address } = pair.otherThan(host);
+      if (kind === "classic") await host.keys!.setPeer(address, 4789, seedSecret(SEED));
+      else await host.setClusterPeer(address, seedSecret(SEED, host.address, address));
       host.copy = await host.store.list("");
     }
     return pair;
   }
 
-  static async working(seed = 1): Promise<HandshakePair> {
-    const pair = await HandshakePair.begin(seed);
+  static async working(seed = 1, kind: HandshakeKind = "classic"): Promise<HandshakePair> {
+    const pair = await HandshakePair.begin(seed, kind);
     await pair.pass(15);
     return pair;
   }
@@ -100,6 +103,11 @@ export class HandshakePair {
     await this.world.settle();
     if (isRestored) await host.restore(host.copy!);
     await host.start();
+  }
+
+  /** What has made the current keys of a and of b. */
+  get kinds(): (HandshakeKind | undefined)[] {
+    return this.hosts.map(({ keys }) => keys!.peers()[0]!.handshake);
   }
 
   /** The key with which the host sends. */

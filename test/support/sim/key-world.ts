@@ -6,7 +6,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { addressInUse } from "../../../src/base/errors.ts";
 import type { AssociationEntry, EspListener } from "../../../src/datapath/datapath-api.ts";
 import type { AssociationDeclaration, Declaration, RelayDeclaration } from "../../../src/datapath/declarations.ts";
-import { senderIdOf } from "../../../src/datapath/handshakes/envelope.ts";
+import { kindOf, senderIdOf } from "../../../src/datapath/handshakes/envelope.ts";
 import { HandshakeFilter } from "../../../src/datapath/handshakes/filter.ts";
 import { KeyMaterial } from "../../../src/datapath/key-material.ts";
 import type { SeedSecret } from "../../../src/keys/key-service.ts";
@@ -14,6 +14,7 @@ import type { RelaySettings } from "../../../src/keys/paths/relay-directory.ts";
 import { Keys } from "../../../src/keys/service.ts";
 import type { SocketAddress } from "../../../src/net/socket-address.ts";
 import { isStreamAddress, streamAddress } from "../../../src/net/stream-address.ts";
+import { clusterPeerKey } from "../../../src/store/keys.ts";
 import type { CommitResult, Entry, Json, Transaction } from "../../../src/store/store.ts";
 import { MemoryStore } from "../fakes/memory-store.ts";
 import type { Random } from "../random.ts";
@@ -148,6 +149,8 @@ export class SimHost {
   keys: Keys | null = null;
   /** The key service that the next start runs. It may be the previous release's. */
   version: typeof Keys = Keys;
+  /** The ids of the hosts whose rows say 0.7.0 in this host's copy. */
+  readonly awaited = new Set<string>();
   declareFails: () => boolean = () => false;
   /** Whether the worker dies while associations are declared to it. */
   diesDeclaring: () => boolean = () => false;
@@ -222,11 +225,18 @@ export class SimHost {
       randomBytes: (count) => this.randomBytes(count),
       underlayAddresses: [this.address],
       relay: this.relay,
+      awaitsUpgrade: (id) => this.awaited.has(id),
       needStream: (member) => this.world.streams.need(this, member),
       limits: { rekeyS: this.rekeyS, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
       log: (level, message, fields) => void this.world.logged.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`),
     });
     await this.keys.start();
+  }
+
+  /** Sets the secret for another host of its cluster. */
+  async setClusterPeer(address: string, secret: SeedSecret): Promise<void> {
+    await this.store.commit({ puts: [{ key: clusterPeerKey(address), value: "an exchange key" }] });
+    await this.keys!.setPeer(address, 4789, secret);
   }
 
   /** kill -9: anything that isn't in the store is lost. */
@@ -387,9 +397,11 @@ export class SimHost {
     if (found === undefined) {
       if (this.#passOn(sent)) return;
       const source = { sender: from, senderPort: fromPort };
-      const admitted = this.#filter.admit(bytes, this.world.nowMs);
+      // To the previous release, a part of a hybrid message is ESP with an unknown SPI.
+      const isKnown = isHandshake(sent) && (this.version === Keys || kindOf(bytes) === "classic");
+      const admitted = isKnown ? this.#filter.admit(bytes, this.world.nowMs) : null;
       if (admitted !== null) this.#listener({ kind: "handshake", peer: admitted.peer, message: admitted.message, ...source });
-      else if (!isHandshake(sent)) this.#listener({ kind: "unknown-spi", spi, ...source, local: this.address, datagram: bytes });
+      else if (!isKnown) this.#listener({ kind: "unknown-spi", spi, ...source, local: this.address, datagram: bytes });
       return;
     }
     const number = bytes.readBigUInt64BE(8);

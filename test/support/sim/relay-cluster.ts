@@ -11,7 +11,7 @@ export interface Member {
   readonly isRoaming: boolean;
 }
 
-const idOf = (number: number): string => String(number).padStart(32, "0");
+export const idOf = (number: number): string => String(number).padStart(32, "0");
 export const KEEPS: NatKind = { shifts: false, admits: "place" };
 export const OPEN: NatKind = { shifts: false, admits: "anybody" };
 export const LOOSE: NatKind = { shifts: false, admits: "address" };
@@ -63,7 +63,7 @@ export class Cluster {
         const pair = [one.number, other.number].sort().join();
         const seed = Uint8Array.from({ length: 32 }, (_, i) => pair.charCodeAt(i % pair.length) + i);
         const secret = seedSecret(seed, idOf(one.number), idOf(other.number));
-        await one.host.keys!.setPeer(this.nameOf(other), 4789, secret);
+        await one.host.setClusterPeer(this.nameOf(other), secret);
       }
       await this.tell(one);
     }

@@ -98,10 +98,20 @@ describe("cluster keys", () => {
     const made = await cli(["cluster", "keys", "new", "--handshake"], { socketPath: "/nowhere.sock" });
     expect(made).toMatchObject({ code: 0, stdout: expect.stringMatching(/^weft2:[A-Za-z0-9+/]{43}=\n$/), stderr: "" });
     await weft(["peer", "add", "--key-file", keyFile(0o600, made.stdout), "192.0.2.2"]);
-    expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(/^192\.0\.2\.2 +key +yes +udp /m);
+    expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(/^192\.0\.2\.2 +classic +yes +udp /m);
     expect((await weft(["peer", "ls"])).stdout).toMatch(/ key, udp +\S+ +yes\n/);
     expect(JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout)).toMatchObject([{ ForwardSecrecy: true }]);
     expect(JSON.parse((await weft(["peer", "ls", "--format", "json"])).stdout)).toMatchObject([{ ForwardSecrecy: true }]);
+  });
+
+  it.each([
+    { handshake: "hybrid", cell: "hybrid", field: "hybrid" },
+    { handshake: null, cell: "key", field: "" },
+  ] as const)("ls shows $cell if the kind of handshake is $handshake", async ({ handshake, cell, field }) => {
+    await weft(["peer", "add", "--key-file", keyFile(), "192.0.2.2"]);
+    api.keys.handshake = handshake;
+    expect((await weft(["cluster", "keys", "ls"])).stdout).toContain(`192.0.2.2  ${cell} `);
+    expect(JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout)).toMatchObject([{ Handshake: field }]);
   });
 
   it("ls fits into 80 columns", async () => {
@@ -119,7 +129,7 @@ describe("cluster keys", () => {
     expect(await weft(["cluster", "keys", "rotate"])).toMatchObject({ code: 0, stdout: "1 pair has a new key\n" });
     expect(api.keys.rotations).toBe(1);
     expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(
-      /^PEER .*ENCRYPTION .*PFS .*TRANSPORT .*INDEX .*KEY SINCE .*HEARD\n192\.0\.2\.2 +key +yes +udp +8 .* ago +yes\n$/,
+      /^PEER .*ENCRYPTION .*PFS .*TRANSPORT .*INDEX .*KEY SINCE .*HEARD\n192\.0\.2\.2 +classic +yes +udp +8 .* ago +yes\n$/,
     );
     const [document] = JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout);
     expect(document).toEqual({
@@ -127,6 +137,7 @@ describe("cluster keys", () => {
       Hostname: "",
       Encryption: "key",
       ForwardSecrecy: true,
+      Handshake: "classic",
       Transport: "udp",
       Index: 8,
       Since: "2026-01-31T12:00:00.000Z",

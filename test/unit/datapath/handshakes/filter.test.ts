@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import { ENVELOPE_BYTES } from "../../../../src/datapath/handshakes/envelope.ts";
+import { sealEnvelopes } from "../../../../src/datapath/handshakes/envelope.ts";
 import {
   COPIES_MS,
   EARLIER_PER_S,
@@ -13,7 +13,16 @@ import {
   SOURCES_MAX,
   SOURCES_MS,
 } from "../../../../src/datapath/handshakes/filter.ts";
-import { datagramAt, forgerOf, messageAt, senderOf } from "../../../support/encryption/handshake-messages.ts";
+import { PART_PROTECTED_MS } from "../../../../src/datapath/handshakes/part-buffer.ts";
+import {
+  datagramAt,
+  forgerOf,
+  hybridMessageAt,
+  messageAt,
+  partsAt,
+  SESSION_SPI,
+  senderOf,
+} from "../../../support/encryption/handshake-messages.ts";
 
 const A = senderOf(1);
 const B = senderOf(2);
@@ -54,7 +63,7 @@ describe("senders", () => {
     expect(filter.admit(datagramAt(senderOf(3), TIME_MS), 0)).toBeNull();
     expect(filter.admit(datagram.subarray(0, -1), 0)).toBeNull();
     expect(filter.admit(new Uint8Array(0), 0)).toBeNull();
-    for (let at = 0; at < ENVELOPE_BYTES; at++) {
+    for (let at = 0; at < datagram.length; at++) {
       const changed = Uint8Array.from(datagram);
       changed[at]! ^= 1;
       expect(filter.admit(changed, 0), `byte ${at}`).toBeNull();
@@ -82,6 +91,81 @@ describe("senders", () => {
     passing(datagramAt(A, TIME_MS), 100, 0);
     filter.expect("a", senderOf(1));
     expect(passing(datagramAt(A, TIME_MS), 1, 0)).toBe(0);
+  });
+});
+
+describe("the parts of a hybrid message", () => {
+  const [first, second] = partsAt(A, TIME_MS);
+
+  /** Returns the messages that the datagrams complete. */
+  const completed = (datagrams: readonly Uint8Array[], nowMs = 0): unknown[] =>
+    datagrams.flatMap((datagram) => filter.admit(datagram, nowMs)?.message ?? []);
+
+  it.each(["initiation", "response"] as const)("give the %s in either order, and have the length of any other part", (type) => {
+    const message = hybridMessageAt(TIME_MS, 0, type);
+    const parts = sealEnvelopes(A, SESSION_SPI, message);
+    expect(parts.map(({ length }) => length)).toEqual([678, 678]);
+    expect(completed(parts)).toEqual([message]);
+    expect(completed(parts.toReversed())).toEqual([message]);
+  });
+
+  it("may come from different repetitions, and the last gives the time", () => {
+    expect(completed([partsAt(A, TIME_MS + 1)[0], second])).toEqual([hybridMessageAt(TIME_MS)]);
+  });
+
+  it("are both needed each time", () => {
+    expect(completed([first, first, second, second, second])).toHaveLength(1);
+  });
+
+  it("don't mix with those of another message", () => {
+    expect(completed([first, partsAt(A, TIME_MS, 1)[1]])).toEqual([]);
+  });
+
+  it("wait in a buffer for each sender", () => {
+    const [firstOfB, secondOfB] = partsAt(B, TIME_MS);
+    expect(completed([first, secondOfB])).toEqual([]);
+    expect(completed([second, firstOfB])).toHaveLength(2);
+  });
+
+  it("wait one at a time", () => {
+    expect(completed([first, partsAt(A, TIME_MS + 1, 1)[0], second])).toEqual([]);
+  });
+
+  it("are copied, because the engine reuses its memory", () => {
+    const reused = Uint8Array.from(first);
+    completed([reused]);
+    reused.fill(0);
+    expect(completed([second])).toEqual([hybridMessageAt(TIME_MS)]);
+  });
+
+  it("are neither completed nor displaced by a part with any changed byte", () => {
+    const later = partsAt(A, TIME_MS + 1)[1];
+    const changed = Array.from(later, (byte, at) => Uint8Array.from(later).with(at, byte ^ 1));
+    completed([first]);
+    for (const [at, datagram] of changed.entries()) expect(completed([datagram], at), `byte ${at}`).toEqual([]);
+    expect(completed([second], changed.length)).toEqual([hybridMessageAt(TIME_MS)]);
+  });
+
+  it("are neither displaced nor used up by replays", () => {
+    const replays = [...partsAt(A, 1, 1), ...partsAt(A, TIME_MS, 2), first];
+    expect(completed([first, ...Array(100).fill(replays).flat(), second])).toEqual([hybridMessageAt(TIME_MS)]);
+  });
+
+  it("give way to a sender whose clock has gone back", () => {
+    completed([first]);
+    expect(completed(partsAt(A, 1, 1), PART_PROTECTED_MS)).toEqual([hybridMessageAt(1, 1)]);
+  });
+
+  it("count once for the limits of replays", () => {
+    completed([first, second]);
+    expect(completed(Array(100).fill([first, second]).flat())).toHaveLength(REPEATS_PER_SENDER_S);
+    expect(
+      completed(
+        Array(100)
+          .fill(partsAt(A, 1, 1))
+          .flat(),
+      ),
+    ).toHaveLength(EARLIER_PER_SENDER_S);
   });
 });
 

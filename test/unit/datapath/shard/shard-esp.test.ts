@@ -1,11 +1,11 @@
 // What a shard reports about ESP without a key: handshakes and unknown SPIs.
 import { describe, expect, it } from "vitest";
 import { addressBytes, addressWords } from "../../../../src/datapath/address-codec.ts";
-import { ENVELOPE_BYTES } from "../../../../src/datapath/handshakes/envelope.ts";
 import type { ReceivedHandshake } from "../../../../src/datapath/messages.ts";
 import { ESP_EVENT_HEADER_LENGTH } from "../../../../wasm/shared/abi.ts";
 import { ESP_EVENTS } from "../../../../wasm/shared/layout.ts";
 import { UNKNOWN_SPIS_MAX } from "../../../../wasm/shared/limits.ts";
+import { HANDSHAKE_CLASSIC_LENGTH } from "../../../../wasm/shared/protocol.ts";
 import { datagramAt, forgerOf, messageAt, senderOf } from "../../../support/encryption/handshake-messages.ts";
 import { TestShard } from "../../../support/engine/shard.ts";
 import { BUILDS } from "../../../support/engine/wasm.ts";
@@ -41,7 +41,7 @@ describe.each(BUILDS)("with the %s engine", (build) => {
     { real: "fd09::2", flooder: (train: number): string => `fd0a::${train + 1}` },
   ])("reports a message from $real at the end of a batch full of junk", ({ real, flooder }) => {
     const shard = listening();
-    const junk = [Buffer.alloc(ENVELOPE_BYTES, 0x90), datagramAt(senderOf(2), 9), datagramAt(forgerOf(SENDER), 9)];
+    const junk = [Buffer.alloc(HANDSHAKE_CLASSIC_LENGTH, 0x90), datagramAt(senderOf(2), 9), datagramAt(forgerOf(SENDER), 9)];
     for (let train = 0; train < 900; train++) deliver(shard, flooder(train), junk[train % junk.length]!, 16);
     deliver(shard, real, datagramAt(SENDER, 1));
     shard.run();
