@@ -68,6 +68,8 @@ interface NewStore {
 const FIRST_ROWS_MS = 15_000;
 const ROAMING =
   "other hosts can't connect to this one, because it is behind a NAT or a firewall, or joins with --roaming: it can only use encrypted networks, and reaches hosts behind other NATs directly or through a relay";
+const throughProxy = (proxy: string): string =>
+  `this host reaches the manager through the proxy ${proxy}: it can only use encrypted networks, over TCP, and other hosts can't connect to it`;
 const USES_TCP = "UDP to the manager is blocked, so Weft uses TCP, which is slower";
 const BYPASSED = "where UDP is closed, Weft uses TCP, which is slower. If that is enough, there is nothing to do";
 /** How long a manager can take to answer. */
@@ -287,8 +289,10 @@ export class Joining {
     await deleteRows(partOf(store, ROWS));
     const { id, number, name } = node;
     const self = { clusterId, id, number, name, authorities: [...authorities], certificate, roams: isRoaming };
+    // A proxy may only allow forwarded ports, which no row names.
+    const entrances = reach.proxy === undefined ? [] : places.map(textOf);
     const known = {
-      managers: [...new Set([...(reach.place === undefined ? [] : [reach.place]), ...managers])],
+      managers: [...new Set([...(reach.place === undefined ? [] : [reach.place]), ...entrances, ...managers])],
       managerNames: places.filter((place) => tryParseAddress(place.host) === null).map(textOf),
     };
     const agent = await this.#begin(host, {
@@ -303,6 +307,7 @@ export class Joining {
     if (node.isRoaming && [...agent.replica.nodes.values()].some((one) => one.public !== undefined))
       await agent.locating?.locator.checkSite();
     await host.follow();
+    if (reach.proxy !== undefined) return { warnings: [], notes: [throughProxy(reach.proxy)] };
     const warnings = managerSecrets === null ? [] : roleWarnings(node, agent.replica);
     const { bypassed = [], shutPlain = [], isWalled } = reach;
     const hasPorts = isStationary(agent.located);

@@ -193,6 +193,8 @@ export interface Reach {
   readonly location?: HostLocation;
   /** Where the manager has answered, if it is in another site. */
   readonly place?: string;
+  /** The HTTP proxy without which this host can't reach the manager. */
+  readonly proxy?: string;
 }
 
 export interface PortsRequest {

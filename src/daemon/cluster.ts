@@ -30,6 +30,7 @@ import { native } from "../ports/native.ts";
 import type { EtcdAccess } from "../store/etcd/client.ts";
 import { EtcdServer } from "../store/etcd-server/server.ts";
 import type { Store } from "../store/store.ts";
+import { proxyTowards, TUNNEL_MS } from "../trust/http-proxy.ts";
 import { isAnswered } from "../trust/is-answered.ts";
 import { shutPortFinder } from "./cluster-ports.ts";
 import { probeWire } from "./probe-wire.ts";
@@ -174,7 +175,8 @@ function wireTo(
         return isAnswered({ ...managerAt(place, 0), authority, own: certificate, peer });
       },
       locate: async (place, identity, node, request) => {
-        const peer = (await client()).connectPeer(place, identity, node === "manager" ? node : { node });
+        // The other host would take a proxy's address for this host's.
+        const peer = (await client()).connectPeer(place, identity, node === "manager" ? node : { node }, { mayUseProxy: false });
         const answer = await within(systemTimers, LOCATE_MS, peer.locate(request)).finally(() => peer.close());
         if (answer === null) throw unavailable(`host ${place} hasn't answered for ${LOCATE_MS / 1000} s`);
         return answer;
@@ -190,7 +192,8 @@ function wireTo(
     },
     async greet(manager, authority) {
       const { fetchAuthority } = await import("../trust/fetch-authority.ts");
-      return await fetchAuthority({ ...manager, authority, signal: AbortSignal.timeout(GREETING_MS) });
+      const limitMs = GREETING_MS + (proxyTowards(manager.host) === null ? 0 : TUNNEL_MS);
+      return await fetchAuthority({ ...manager, authority, signal: AbortSignal.timeout(limitMs) });
     },
     async findReach(request) {
       return await (await import("../api/hosts/reach.ts")).findReach(request, probing);

@@ -18,6 +18,7 @@ import { canonicalAddress } from "../net/address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { underlayMtu } from "../netns/host.ts";
 import type { Store } from "../store/store.ts";
+import { httpProxy, isLoopback, PROXY_ADVICE } from "../trust/http-proxy.ts";
 import { isAnswered } from "../trust/is-answered.ts";
 
 /** Everything else that needs to know about a new address. */
@@ -168,14 +169,23 @@ export class HostUnderlay extends TrackedUnderlay {
    */
   async choose(datapath: Pick<WeftDatapath, "setUnderlay">, advertised: string, towards: readonly string[] | null): Promise<void> {
     if (this.#isSet) return;
-    const { sourceTowards, withOtherFamily, underlayMtu } = this.#interfaces;
-    const address = advertised === "" ? await sourceTowards(towards ?? OUTSIDE) : canonicalAddress(advertised, "advertised address");
+    const { withOtherFamily, underlayMtu } = this.#interfaces;
+    const address = advertised === "" ? await this.#sourceTowards(towards) : canonicalAddress(advertised, "advertised address");
     if (address === null) throw noRoute(towards);
     const addresses = await withOtherFamily(address);
     if (isDeepStrictEqual(this.addresses, addresses)) return;
     const mtuBytes = await underlayMtu(addresses);
     await datapath.setUnderlay(addresses);
     this.#take(addresses, mtuBytes);
+  }
+
+  /** A host behind an HTTP proxy may have no route to the managers, and no DNS for their names. */
+  async #sourceTowards(managers: readonly string[] | null): Promise<string | null> {
+    const { sourceTowards } = this.#interfaces;
+    const address = await sourceTowards(managers ?? OUTSIDE);
+    const proxy = httpProxy();
+    if (address !== null || managers === null || proxy === null) return address;
+    return await sourceTowards(proxy.host === null || isLoopback(proxy.host) ? OUTSIDE : [proxy.host, ...OUTSIDE]);
   }
 
   /** Uses the addresses that other Kubernetes nodes have for this one, unless the settings name others. */
@@ -204,7 +214,12 @@ function noRoute(towards: readonly string[] | null): WeftError {
   if (towards === null)
     return unavailable("this host has no default route, so it can't choose an address for other hosts: set one with --advertise-address");
   const [wanted, other] = towards.some(isIpv6) ? ["IPv6", "IPv4"] : ["IPv4", "IPv6"];
+  const proxy = httpProxy();
+  const ofProxy =
+    proxy === null
+      ? PROXY_ADVICE
+      : `It has no route to the proxy ${proxy.shown} either: check ${proxy.variable}, which must be a URL such as http://HOST:PORT`;
   return unavailable(
-    `this host has no route to ${towards.join(" or ")}: check the address and this host's routes. Hosts of a cluster need addresses of the same family, so use an ${other} address of the manager, or set an ${wanted} address of this host with --advertise-address`,
+    `this host has no route to ${towards.join(" or ")}: check the address and this host's routes. Hosts of a cluster need addresses of the same family, so use an ${other} address of the manager, or set an ${wanted} address of this host with --advertise-address. ${ofProxy}`,
   );
 }

@@ -4,10 +4,19 @@
 // certificate needs no restart.
 import { constants, X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
-import { checkServerIdentity, connect, createSecureContext, type PeerCertificate, type SecureContext, type TLSSocket } from "node:tls";
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  connect,
+  createSecureContext,
+  type PeerCertificate,
+  type SecureContext,
+  TLSSocket,
+} from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { ChannelCredentials, credentials, ServerCredentials, type ServerUnaryCall } from "@grpc/grpc-js";
 import { PEER_NAMES, type PeerRole } from "./authority.ts";
+import { DialError, type DialRequest, hostDialer } from "./dialer.ts";
 
 export interface Identity {
   /** PEM: the certificates of the trusted authorities, at least one */
@@ -151,16 +160,34 @@ export interface ExactPeer {
 
 const roleOf = (peer: PeerRole | ExactPeer): PeerRole => (typeof peer === "string" ? peer : "node");
 
-/** Starts TLS on the socket. It fails unless the server is this peer. `protocol`: for ALPN. */
-export function connectMember(socket: Socket, trust: Trust, peer: PeerRole | ExactPeer, protocol: string): TLSSocket {
-  return connect({
-    socket,
+function memberOptions(trust: Trust, peer: PeerRole | ExactPeer, protocol: string): ConnectionOptions {
+  return {
     secureContext: clientContext(trust),
     ALPNProtocols: [protocol],
     servername: PEER_NAMES[roleOf(peer)],
     checkServerIdentity: (_name, other) => refuseServer(other, peer),
     rejectUnauthorized: true,
-  });
+  };
+}
+
+/** Starts TLS on the socket. It fails unless the server is this peer. `protocol`: for ALPN. */
+export const connectMember = (socket: Socket, trust: Trust, peer: PeerRole | ExactPeer, protocol: string): TLSSocket =>
+  connect({ socket, ...memberOptions(trust, peer, protocol) });
+
+/** The same on a host with an HTTP proxy, where the dialer opens the socket. */
+export async function dialMember(
+  place: Omit<DialRequest, "tls" | "node">,
+  trust: Trust,
+  peer: PeerRole | ExactPeer,
+  protocol: string,
+): Promise<TLSSocket> {
+  const node = typeof peer === "string" ? undefined : peer.node;
+  try {
+    return await hostDialer.dial({ ...place, node, tls: memberOptions(trust, peer, protocol) });
+  } catch (error) {
+    if (!(error instanceof DialError) || !FOREIGN.has(error.direct.error.code ?? "")) throw error;
+    throw new Error(`${foreign(error.direct.error).message}${error.ofProxy}`, { cause: error });
+  }
 }
 
 /** At this point, Node has verified that a trusted authority signed the certificate. */
@@ -211,6 +238,8 @@ class ClusterChannelCredentials extends ChannelCredentials {
   }
 
   #connect(socket: Parameters<Connector["connect"]>[0]): ReturnType<Connector["connect"]> {
+    // It comes from `dialMember`.
+    if (socket instanceof TLSSocket && socket.authorized) return Promise.resolve({ socket, secure: true });
     return new Promise((resolve, reject) => {
       const secure = connectMember(socket, this.#current(), this.#peer, "h2");
       const silent = new Error(

@@ -27,6 +27,7 @@ import { oidcProvider } from "../support/programs/oidc-provider.ts";
 import { programClientsFolder } from "../support/programs/program-clients.ts";
 import { oldNode, otherRuntimes } from "../support/programs/runtimes.ts";
 import { socketIoFolder } from "../support/programs/socket-io.ts";
+import { squidFolder } from "../support/programs/squid.ts";
 import { sshServer } from "../support/programs/ssh-server.ts";
 import { windowsSsh } from "../support/programs/windows-ssh.ts";
 import type { Suite } from "../support/stock/stock-systems.ts";
@@ -53,6 +54,7 @@ const FIXED: Readonly<Record<string, Prerequisite>> = {
   },
   etcd: { name: "etcd", seconds: 5, make: etcdServer },
   sshd: { name: "OpenSSH's server", seconds: 10, make: sshServer },
+  squid: { name: "Squid", seconds: 10, make: squidFolder },
   "oauth2-proxy": { name: "oauth2-proxy", seconds: 20, make: oauth2Proxy },
   "oidc-provider": { name: "an OpenID Connect provider", seconds: 10, make: oidcProvider },
   "socket.io": { name: "socket.io", seconds: 10, make: socketIoFolder },

@@ -4,11 +4,13 @@ import { unavailable, WeftError } from "../../base/errors.ts";
 import { callWithin } from "../../base/grpc-time-limit.ts";
 import { onAbort } from "../../base/waiting.ts";
 import { ConnectionLost } from "../../cluster/protocol.ts";
+import { tryHostAndPort } from "../../net/host-and-port.ts";
 import type { PeerRole } from "../../trust/authority.ts";
-import { channelCredentials, type ExactPeer, type Trust } from "../../trust/credentials.ts";
+import { channelCredentials, dialMember, type ExactPeer, type Trust } from "../../trust/credentials.ts";
+import { proxyTowards } from "../../trust/http-proxy.ts";
 import type { MethodsOf, RequestOf, ResponseOutOf } from "../proto.ts";
 import { fromStatus } from "../status.ts";
-import { abortableTarget } from "./abortable-address.ts";
+import { abortableTarget, dialedTarget } from "./abortable-address.ts";
 import { KEEPALIVE } from "./server.ts";
 import { BETWEEN, SESSION_METADATA } from "./services.ts";
 
@@ -29,6 +31,13 @@ export interface Series<Q> {
   end(): void;
 }
 
+export interface CallerOptions {
+  /** Distinguishes these calls from all others of this host. */
+  readonly session?: string;
+  /** Whether the HTTP proxy may stand in for the direct path. Never for a call whose source address the other host uses. */
+  readonly mayUseProxy?: boolean;
+}
+
 /** A connection to one host. */
 export class Caller {
   readonly #client: Client;
@@ -38,17 +47,23 @@ export class Caller {
   #isClosed = false;
 
   /** `address`: "192.0.2.1:7946" */
-  constructor(address: string, trust: () => Trust, peer: PeerRole | ExactPeer, session: string | null = null) {
-    if (session !== null) this.#metadata.set(SESSION_METADATA, session);
+  constructor(address: string, trust: () => Trust, peer: PeerRole | ExactPeer, { session, mayUseProxy }: CallerOptions = {}) {
+    if (session !== undefined) this.#metadata.set(SESSION_METADATA, session);
     this.#peer = `${peer === "manager" ? "manager" : "host"} ${address}`;
-    const { target, options } = abortableTarget(address, this.#connecting.signal);
+    const { signal } = this.#connecting;
+    const place = tryHostAndPort(address, 0);
+    const proxy = mayUseProxy && place ? proxyTowards(place.host) : null;
+    const { target, options } =
+      place && proxy
+        ? dialedTarget(address, () => dialMember({ ...place, proxy, signal }, trust(), peer, "h2"))
+        : abortableTarget(address, signal);
     this.#client = new Client(target, channelCredentials(trust, peer), {
       ...options,
       ...KEEPALIVE,
       "grpc.max_receive_message_length": RECEIVE_MAX_BYTES,
       // The connection belongs to this identity, and its failures to this client.
       "grpc.use_local_subchannel_pool": 1,
-      // Hosts reach each other directly. The environment's proxy is meant for web traffic.
+      // grpc-js would use a proxy even where the direct path works.
       "grpc.enable_http_proxy": 0,
     });
   }

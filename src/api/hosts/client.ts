@@ -19,7 +19,7 @@ import type { FollowConnectionsResponse__Output } from "../generated/weft/v1/Fol
 import type { WatchConnectionsRequest } from "../generated/weft/v1/WatchConnectionsRequest.ts";
 import { selectorMessage } from "../policy-messages.ts";
 import { fromFailure } from "../status.ts";
-import { ANSWER_MS, Caller, type Series } from "./caller.ts";
+import { ANSWER_MS, Caller, type CallerOptions, type Series } from "./caller.ts";
 import {
   admissionOf,
   batchesOf,
@@ -106,7 +106,7 @@ export interface ManagerConnection extends ManagerLink {
  * all others of this host.
  */
 export function connectManager(address: string, identity: () => Identity, session: string): ManagerConnection {
-  const caller = new Caller(address, identity, "manager", session);
+  const caller = new Caller(address, identity, "manager", { session, mayUseProxy: true });
   const claims = new Claims(caller);
   /** The revision of the copy that this connection feeds. */
   let revision = 0;
@@ -179,7 +179,7 @@ export function connectManager(address: string, identity: () => Identity, sessio
 
 /** Exchanges a token's secret for a certificate. `authority`: PEM, already compared with the token. */
 export async function enrol(address: string, authority: string, request: JoinRequest): Promise<Admission> {
-  using caller = new Caller(address, () => ({ authority }), "manager");
+  using caller = new Caller(address, () => ({ authority }), "manager", { mayUseProxy: true });
   const { admission } = await caller.call("enrolment", "Join", joinMessage(request));
   return admissionOf(admission);
 }
@@ -218,8 +218,13 @@ export interface PeerConnection extends UseLink, Disposable {
 }
 
 /** Connects to any host of the cluster, to managers only, or only to this particular host. */
-export function connectPeer(address: string, identity: () => Identity, peer: PeerRole | ExactPeer = "node"): PeerConnection {
-  const caller = new Caller(address, identity, peer);
+export function connectPeer(
+  address: string,
+  identity: () => Identity,
+  peer: PeerRole | ExactPeer = "node",
+  options: CallerOptions = { mayUseProxy: true },
+): PeerConnection {
+  const caller = new Caller(address, identity, peer, options);
   return {
     ping: async (clone = false) => (await caller.call("peer", "Ping", { clone })).hasOriginal,
     sync: async (states) => (await caller.call("peer", "Sync", { states })).states,

@@ -1,5 +1,7 @@
 // Finds out, before a host joins, how it and a manager reach each other: at their own addresses or at public ones, and which ports are
 // closed. Those that the TCP fallback replaces only cause a note. Nothing is stored until all is well.
+//
+// Through an HTTP proxy, nothing is tested: the manager only sees the proxy, so the host joins as one that nobody can connect to.
 
 import { randomBytes } from "node:crypto";
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
@@ -15,6 +17,8 @@ import { isPrivateAddress, tryParseAddress } from "../../net/address.ts";
 import { isHostAddress } from "../../net/host-address.ts";
 import { resolveName } from "../../net/resolve-name.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
+import { hostDialer } from "../../trust/dialer.ts";
+import { type HttpProxy, proxyTowards } from "../../trust/http-proxy.ts";
 import { isAnswered } from "../../trust/is-answered.ts";
 import { Caller } from "./caller.ts";
 import { currentHostOf } from "./messages.ts";
@@ -43,9 +47,9 @@ function refuseVersion({ manager, version }: ReachRequest, host: CurrentHost | n
   if (refusal !== null) throw refusal;
 }
 
-async function knock(request: ReachRequest): Promise<Knocked> {
+async function knock(request: ReachRequest, mayUseProxy = false): Promise<Knocked> {
   const { manager, authority, secret, addresses, port, advertised, isRoaming, hasFreePorts = false } = request;
-  using caller = new Caller(manager, () => ({ authority }), "manager");
+  using caller = new Caller(manager, () => ({ authority }), "manager", { mayUseProxy });
   const word = randomBytes(WORD_BYTES);
   const callers = new Set<string>();
   let other = { addresses: [] as readonly string[], vxlanPort: 0, host: "", onlyEncrypted: false };
@@ -70,7 +74,33 @@ async function reachedAt({ manager, authority, addresses }: ReachRequest, { id }
   return null;
 }
 
+/** Returns the proxy without which this host can't reach the manager. Null: it needs none. */
+async function neededProxy({ manager, authority }: ReachRequest): Promise<HttpProxy | null> {
+  const place = managerAt(manager, 0);
+  // The role in the cluster lasts, so one failed connection isn't enough.
+  if (!hostDialer.isProxied(place) || (await isAnswered({ ...place, authority, peer: "manager" }))) return null;
+  return proxyTowards(place.host);
+}
+
+async function reachThrough({ shown }: HttpProxy, request: ReachRequest): Promise<Reach> {
+  const { manager, addresses, advertised } = request;
+  if (advertised !== undefined) {
+    return refused([
+      `it only reaches manager ${manager} through the proxy ${shown}, so its public address can't be tested: leave out --advertise-address, or allow direct connections to the manager`,
+    ]);
+  }
+  const { host } = await knock({ ...request, isRoaming: true }, true);
+  const reason = whyNoCommonFamily(addresses, host.addresses);
+  if (reason !== null) return refused([reason]);
+  // A remote host knows the manager only by its public address.
+  const isNear = host.public === undefined || host.addresses.includes(managerAt(manager, 0).host);
+  const isRemote = siteOf(host) === FIRST_SITE ? !isNear : host.isRemote === true;
+  return { shut: [], isRoaming: true, location: locationOf({ ...(isRemote && { isRemote }) }), place: manager, proxy: shown };
+}
+
 export async function findReach(request: ReachRequest, probing: OverlayProbing): Promise<Reach> {
+  const proxy = await neededProxy(request);
+  if (proxy !== null) return await reachThrough(proxy, request);
   const knocked = await knock(request);
   const { closed = [], isTranslated } = knocked;
   const isTcpClosed = closed.includes("TCP");

@@ -1,11 +1,14 @@
 // The connections of the TCP fallback (src/cluster/tcp-fallback). They have the same port and mutual TLS as gRPC, and their own names in
 // ALPN. As gRPC streams they would wait for HTTP/2's flow control, and each packet would be copied three more times.
 import { connect as connectTcp, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { managerAt } from "../../cluster/manager-place.ts";
 import type { StreamKind } from "../../cluster/wire.ts";
-import { connectMember, fingerprintOf, type Identity, serverOptions } from "../../trust/credentials.ts";
+import { connectMember, dialMember, fingerprintOf, type Identity, serverOptions } from "../../trust/credentials.ts";
+import { proxyTowards } from "../../trust/http-proxy.ts";
+import { DeferredSocket } from "./deferred-socket.ts";
 
 const PROTOCOLS: Readonly<Record<StreamKind, string>> = { esp: "weft-esp/1", gossip: "weft-gossip/1" };
 const KINDS = Object.keys(PROTOCOLS) as StreamKind[];
@@ -14,9 +17,11 @@ const TLS_HEADER_BYTES = 5;
 const TLS_RECORD_MAX_BYTES = 16_384;
 
 /** `place`: "192.0.2.1:7946". Writes wait until the server has proven that it is `node`. */
-export function connectStream(place: string, identity: Identity, node: string, kind: StreamKind): TLSSocket {
-  const socket = connectTcp({ ...managerAt(place, 0), noDelay: true });
-  return connectMember(socket, identity, { node }, PROTOCOLS[kind]);
+export function connectStream(place: string, identity: Identity, node: string, kind: StreamKind): Duplex {
+  const address = managerAt(place, 0);
+  const proxy = proxyTowards(address.host);
+  if (proxy === null) return connectMember(connectTcp({ ...address, noDelay: true }), identity, { node }, PROTOCOLS[kind]);
+  return new DeferredSocket((signal) => dialMember({ ...address, proxy, signal }, identity, { node }, PROTOCOLS[kind]));
 }
 
 /**

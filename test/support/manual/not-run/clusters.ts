@@ -27,6 +27,7 @@ export const CLUSTERS: Omissions = {
     ],
   },
   "docs/nat.md": { cannotRun: "its hosts are in two clouds and behind a home router: test/e2e/clouds.test.ts runs the page there" },
+  "docs/http-proxy.md": { cannotRun: "it needs a proxy and a second address: test/nightly/http-proxy.test.ts follows the page" },
   "docs/tcp-fallback.md": { hasNoExample: true, hasNoCommands: true },
   "docs/theft.md": { cannotRun: "it needs domains and a CA: test/nightly/cluster-theft-domains.test.ts runs the page with them" },
   "docs/peers.md": {

@@ -1,8 +1,8 @@
 // Who gets a stream of the TCP fallback at the cluster's port.
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { text } from "node:stream/consumers";
-import type { TLSSocket } from "node:tls";
 import { pino } from "pino";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { listenBetween } from "../../../../src/api/hosts/server.ts";
@@ -46,13 +46,13 @@ beforeEach(async () => {
   return () => listening.close();
 });
 
-const answerOn = (socket: TLSSocket): Promise<string> => text(socket).catch(() => "");
+const answerOn = (socket: Duplex): Promise<string> => text(socket).catch(() => "");
 
 it.each(["esp", "gossip"] as const)("a member gets one for %s", async (kind) => {
   expect(await answerOn(connectStream(`127.0.0.1:${port}`, member, SERVER, kind))).toBe(kind);
 });
 
-it.each<[string, () => TLSSocket]>([
+it.each<[string, () => Duplex]>([
   ["a removed host", () => connectStream(`127.0.0.1:${port}`, identityOf("c".repeat(32)), SERVER, "esp")],
   [
     "a host of another cluster",
