@@ -10,9 +10,6 @@ import type { Teardown } from "./teardown.ts";
 
 const REVOKE_EVERY_MS = 10_000;
 
-/** Weft's own requests to the CA use no proxy, so they may never reach it. */
-const hasProxy = (): boolean => Boolean(process.env.https_proxy || process.env.HTTPS_PROXY);
-
 function revokeWith({ acme }: Config): Revoke {
   return async (directory, pair, signal) => {
     const { revokeCertificate } = await import("../doors/certificates/revoke.ts");
@@ -20,9 +17,9 @@ function revokeWith({ acme }: Config): Revoke {
     try {
       return await revokeCertificate({ directory, root: isCurrent ? acme.root : null, signal }, pair);
     } catch (error) {
-      if (signal.aborted || (isCurrent && !hasProxy())) throw error;
-      // A former CA may be gone for good, too. So the user is told instead.
-      return `${isCurrent ? "Weft can't revoke through https_proxy" : `its CA was ${directory}`}: ${(error as Error).message}`;
+      if (signal.aborted || isCurrent) throw error;
+      // A former CA may be gone for good. So the user is told instead.
+      return `its CA was ${directory}: ${(error as Error).message}`;
     }
   };
 }
@@ -32,13 +29,7 @@ export function createReplacement(config: Config, controller: CnmController, clu
   const changeKey: ReplacementOptions["changeKey"] = async (oldKey, newKey, signal) => {
     // Node's module for HTTPS would delay each start.
     const { changeAccountKey } = await import("../doors/certificates/key-change.ts");
-    try {
-      return await changeAccountKey({ directory: config.acme.directory, root: config.acme.root, signal }, oldKey, newKey);
-    } catch (error) {
-      // The cluster then gets a new account, and the user is told.
-      if (!signal.aborted && hasProxy()) return "unknown";
-      throw error;
-    }
+    return await changeAccountKey({ directory: config.acme.directory, root: config.acme.root, signal }, oldKey, newKey);
   };
   const replacement = new Replacement({
     cluster,

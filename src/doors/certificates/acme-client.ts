@@ -3,10 +3,10 @@ import { createPublicKey, sign } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { request } from "node:https";
 import { z } from "zod";
-import { DISTANT_SERVER } from "../../base/distant-servers.ts";
 import { responseTo } from "../../base/http-response.ts";
 import { consumeUpTo } from "../../base/limited-input.ts";
 import { linkedController } from "../../base/waiting.ts";
+import { connectionTo } from "./ca-connection.ts";
 
 const ANSWER_MS = 15_000;
 const BODY_MAX = 65_536;
@@ -48,7 +48,7 @@ export async function ask({ root, signal }: AcmeServer, url: string, jws?: objec
   const ca = root === null ? undefined : await readFile(root, "utf8");
   const over = linkedController(signal, AbortSignal.timeout(ANSWER_MS));
   const headers = { "User-Agent": "weft", ...(jws && { "Content-Type": "application/jose+json" }) };
-  const options = { ...DISTANT_SERVER, method: jws ? "POST" : "GET", ca, agent: false, headers, signal: over.signal };
+  const options = { ...connectionTo(url, ca, over.signal), method: jws ? "POST" : "GET", headers };
   try {
     const answer = await responseTo(request(url, options), jws && JSON.stringify(jws));
     const text = (await consumeUpTo(answer, BODY_MAX))?.toString();

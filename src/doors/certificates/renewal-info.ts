@@ -6,11 +6,11 @@ import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { request } from "node:https";
 import { z } from "zod";
-import { DISTANT_SERVER } from "../../base/distant-servers.ts";
 import { responseTo } from "../../base/http-response.ts";
 import { consumeUpTo } from "../../base/limited-input.ts";
 import { linkedController } from "../../base/waiting.ts";
 import type { RenewalWindow } from "./advice.ts";
+import { connectionTo } from "./ca-connection.ts";
 
 const ANSWER_MS = 5000;
 const BODY_MAX = 65_536;
@@ -50,7 +50,7 @@ export function certificateId(certificate: string): string | null {
 
 async function getJson(url: string, ca: string | undefined, signal: AbortSignal): Promise<{ body: unknown; retryAfter: string }> {
   const over = linkedController(signal, AbortSignal.timeout(ANSWER_MS));
-  const options = { ...DISTANT_SERVER, ca, agent: false, headers: { "User-Agent": "weft" }, signal: over.signal };
+  const options = { ...connectionTo(url, ca, over.signal), headers: { "User-Agent": "weft" } };
   try {
     const answer = await responseTo(request(url, options));
     const text = (await consumeUpTo(answer, BODY_MAX))?.toString();

@@ -9,20 +9,25 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it, onTestFinished } from "vitest";
 import { revokeCertificate } from "../../../../src/doors/certificates/revoke.ts";
+import { FAR_HOST, FakeProxy } from "../../../support/fakes/http-proxy.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weft-revoke-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 const [root, keyPath] = [join(folder, "ca.pem"), join(folder, "ca.key")];
 const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", keyPath];
-execFileSync("openssl", ["req", "-x509", ...newKey, "-subj", "/O=acme", "-addext", "subjectAltName=IP:127.0.0.1", "-out", root], {
-  stdio: "ignore",
-});
+execFileSync(
+  "openssl",
+  ["req", "-x509", ...newKey, "-subj", "/O=acme", "-addext", `subjectAltName=IP:127.0.0.1,DNS:${FAR_HOST}`, "-out", root],
+  {
+    stdio: "ignore",
+  },
+);
 const pair = { certificate: readFileSync(root, "utf8"), key: readFileSync(keyPath, "utf8") };
 
 type Answer = readonly [status: number, problem?: string];
 
 /** The CA gives these answers in turn, and then repeats the last. */
-async function revokeWith(...answers: Answer[]): Promise<string | null> {
+async function revokeAt(host: string, ...answers: Answer[]): Promise<string | null> {
   const server = createServer({ cert: pair.certificate, key: pair.key }, ({ method }, response) => {
     if (method === "GET") return void response.end(JSON.stringify({ newNonce: `${url}/nonce`, revokeCert: `${url}/revoke` }));
     const [status, problem] = answers.length > 1 ? answers.shift()! : answers[0]!;
@@ -30,9 +35,22 @@ async function revokeWith(...answers: Answer[]): Promise<string | null> {
   }).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
   await once(server, "listening");
-  const url: string = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const url: string = `https://${host}:${(server.address() as AddressInfo).port}`;
   return await revokeCertificate({ directory: `${url}/dir`, root, signal: new AbortController().signal }, pair);
 }
+
+const revokeWith = (...answers: Answer[]): Promise<string | null> => revokeAt("127.0.0.1", ...answers);
+
+it("revokes through an HTTP proxy", async () => {
+  await FakeProxy.start();
+  expect(await revokeAt(FAR_HOST, [200])).toBeNull();
+});
+
+it("names a proxy that refuses the CA", async () => {
+  const proxy = await FakeProxy.start();
+  proxy.refuse = () => 403;
+  await expect(revokeAt(FAR_HOST, [200])).rejects.toThrow(`The proxy ${proxy.url} refuses to connect`);
+});
 
 it("counts a certificate as revoked, also after a refused nonce or a lost answer", async () => {
   expect(await revokeWith([400, "badNonce"], [200])).toBeNull();
