@@ -1,6 +1,7 @@
 // One peer's buffer for the part of a hybrid message that waits for the other. It has a fixed size, and only gets parts with a valid MAC.
 //
-// These may be replays. So a part only displaces one that has waited for less than a second if it has a later time.
+// These may be replays. So a part only displaces one that has waited for less than a second if it has a later time. Nor does an earlier
+// part complete a message, which would take it to the replayer's address.
 import { HANDSHAKE_HYBRID_LENGTH } from "../../../wasm/shared/protocol.ts";
 import { type HandshakeMessage, hybridMessageIn, isOtherPart, timeOf } from "./envelope.ts";
 
@@ -13,7 +14,7 @@ export class PartBuffer {
 
   /** Reports whether the datagram claims to be the missing part. */
   awaits(datagram: Uint8Array): boolean {
-    return this.#arrivedMs !== null && isOtherPart(this.#part, datagram);
+    return this.#arrivedMs !== null && isOtherPart(this.#part, datagram) && timeOf(datagram) >= timeOf(this.#part);
   }
 
   /** Takes an authentic part, and returns the message that it completes. That empties the buffer, so each answer costs two datagrams. */

@@ -81,6 +81,7 @@ export class MemoryKeys implements KeyService {
         kind: secret.kind,
         ...(secret.kind === "seed" && this.handshake !== null && { handshake: this.handshake }),
         transport,
+        ...(secret.kind === "seed" && { localId: secret.localId, peerId: secret.peerId }),
         vxlanPort,
         index: secret.kind === "seed" ? 7 + (this.answers ? this.rotations : 0) : null,
         since: this.since,

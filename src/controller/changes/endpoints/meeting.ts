@@ -5,7 +5,7 @@ import { featureState } from "../../state/features.ts";
 interface OtherHosts {
   /** Resolves when what was just attached to these networks reaches the other hosts on them, or after some seconds. */
   meet: (networks: readonly Pick<NetworkRecord, "id">[]) => Promise<void>;
-  /** Call this when a static peer was added or removed, because the cluster's plain overlays may wait for that. */
+  /** Call this when a static peer was added or removed, because the cluster's keys and plain overlays depend on that. */
   peersChanged: () => void;
 }
 

@@ -63,7 +63,10 @@ export class ClusterFollower {
     this.#keys = new PairKeys(context);
     this.#programs = new EndedPrograms(context, systemTimers, () => this.#soon());
     otherHostsOf(context).meet = (networks) => this.#meet(networks);
-    otherHostsOf(context).peersChanged = () => this.#soon();
+    otherHostsOf(context).peersChanged = () => {
+      this.#due.keys = true;
+      this.#soon();
+    };
     projectsOf(context).nameFreed = () => {
       this.#due.all = true;
       this.#soon();

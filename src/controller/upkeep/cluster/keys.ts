@@ -13,7 +13,6 @@ import { containsAddress } from "../../../net/prefix.ts";
 import { isRoamingAddress } from "../../../net/roaming-address.ts";
 import { isIpv6 } from "../../../net/text.ts";
 import { clusterPeerKey } from "../../../store/keys.ts";
-import { forgetKeys } from "../../apply/peer-keys.ts";
 import { encryptedNetworks, keyPartners } from "../../plan/key-pairs.ts";
 import { vtepAddress } from "../../plan/other-hosts.ts";
 import { attempt, commit } from "../../state/commit.ts";
@@ -30,6 +29,14 @@ function hostsByAddress(context: Context, cluster: ClusterView): Map<string, Nod
     if (address !== null) hosts.set(address, holderOf(hosts.get(address) ?? node, node, isAway));
   }
   return hosts;
+}
+
+/** The addresses at which an earlier release has kept a host's keys without their record, because a static peer has the address too. */
+function unrecordedKeys({ keys, state }: Context, hosts: ReadonlyMap<string, NodeRow>): string[] {
+  const unrecorded = [...hosts].filter(([address]) => keys!.hasPeer(address) && !state.clusterPeers.has(address));
+  return unrecorded.flatMap(([address, { id }]) =>
+    keys!.peers().some((one) => one.address === address && one.peerId === id) ? address : [],
+  );
 }
 
 /** Tells the key service which hosts relay traffic, and where hosts may be near. */
@@ -86,6 +93,7 @@ export class PairKeys {
     if (needed.size + state.clusterPeers.size === 0) return [];
     const hosts = encryptedNetworks(context).length === 0 ? new Map<string, NodeRow>() : hostsByAddress(context, cluster);
     const gone = [...state.clusterPeers].flatMap(([address, key]) => (this.#isKept(address, key, hosts.get(address)) ? [] : address));
+    gone.push(...unrecordedKeys(context, hosts));
     if (gone.length > 0) await this.remove(gone);
     const added = await this.#add(
       cluster,
@@ -99,8 +107,11 @@ export class PairKeys {
   async remove(addresses: readonly string[]): Promise<void> {
     const context = this.#context;
     for (const address of addresses) this.#unneededMs.delete(address);
-    await commit(context, [], addresses.map(clusterPeerKey));
-    await attempt(context, "removing the keys of other hosts", () => forgetKeys(context, addresses));
+    // The keys go first. Without their record, they would pass for those of a static peer at the same address.
+    await attempt(context, "removing the keys of other hosts", async () => {
+      for (const address of addresses) await context.keys?.removePeer(address);
+      await commit(context, [], addresses.map(clusterPeerKey));
+    });
   }
 
   /** Notes that a host was removed from the cluster. */

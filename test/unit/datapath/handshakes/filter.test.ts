@@ -110,7 +110,12 @@ describe("the parts of a hybrid message", () => {
   });
 
   it("may come from different repetitions, and the last gives the time", () => {
-    expect(completed([partsAt(A, TIME_MS + 1)[0], second])).toEqual([hybridMessageAt(TIME_MS)]);
+    expect(completed([first, partsAt(A, TIME_MS + 1)[1]])).toEqual([hybridMessageAt(TIME_MS + 1)]);
+  });
+
+  it("aren't completed by a replay of an earlier repetition between them", () => {
+    const [laterFirst, laterSecond] = partsAt(A, TIME_MS + 1);
+    expect(completed([laterFirst, second, laterSecond])).toEqual([hybridMessageAt(TIME_MS + 1)]);
   });
 
   it("are both needed each time", () => {
