@@ -3,7 +3,7 @@
 //
 import { ABI_VERSION, RX_DESCRIPTOR_LENGTH } from "./shared/abi";
 import { ARGUMENTS, RX_RING_LENGTH } from "./shared/layout";
-import { NOTE_BYTES_MAX } from "./shared/limits";
+import { PADDED_NOTE_BYTES_MAX } from "./shared/limits";
 import { HANDSHAKE_HYBRID_LENGTH } from "./shared/protocol";
 import * as arena from "./core/arena";
 import * as capture from "./core/capture";
@@ -138,7 +138,7 @@ export function espProbe(vtep: u32, kind: u32): u32 {
 }
 
 export function espTell(vtep: u32, length: u32, port: u32, udpPort: u32): u32 {
-  if (!vteps.isSet(vtep) || length > <u32>NOTE_BYTES_MAX) return 0;
+  if (!vteps.isSet(vtep) || length > <u32>PADDED_NOTE_BYTES_MAX) return 0;
   return graph.tell(vtep, ARGUMENTS + 16, length, port, ARGUMENTS, udpPort);
 }
 

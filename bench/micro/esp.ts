@@ -41,7 +41,7 @@ async function host(own: number, other: number, marks: number) {
     if (exports.saSet(sa, spi, flags | (16 << 16), VTEP | (ESP << 16), 4500, 0, 0) !== 0) throw new Error("an association was refused");
   }
   bytes.set([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 192, 0, 2, 2], layout.ARGUMENTS);
-  exports.spdSet(VTEP, OUT);
+  exports.spdSet(VTEP, OUT, 0);
   return { rig, cipher };
 }
 

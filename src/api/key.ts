@@ -35,6 +35,8 @@ const keyedPeerMessage = (peer: KeyedPeer, hosts: ReadonlyMap<string, string>): 
   heardAt: peer.heardAt ?? "",
   sentSince: String(peer.sentSince),
   node: hosts.get(peer.address) ?? "",
+  ...(peer.mtu?.kind === "known" && { mtuBytes: peer.mtu.mtuBytes, mtuShrunk: peer.mtu.isShrunk }),
+  ignoresProbes: peer.mtu?.kind === "ignored",
   way: pathMessage(peer.path.kind === "relayed" ? { ...peer.path, by: hosts.get(peer.path.by) ?? peer.path.by } : peer.path),
 });
 

@@ -78,7 +78,8 @@ const peerRow = (peer: KeyedPeer__Output) => ({
   Encryption: peer.encryption,
   ForwardSecrecy: peer.forwardSecrecy,
   Handshake: peer.handshake,
-  Transport: peer.espTransport,
+  Transport: peer.way?.overTcp ? "tcp" : peer.espTransport,
+  Mtu: peer.mtuBytes || null,
   Index: peer.index === undefined ? null : Number(peer.index),
   Since: peer.forwardSecrecy && !peer.heard ? "" : peer.since,
   Heard: peer.heard,
@@ -144,8 +145,19 @@ function registerList(parent: Command, host: CliRun): void {
       const { peers, networksAlone } = await session.client.call("key", "List", {});
       const now = Date.now();
       const hasNames = peers.some(({ node }) => node !== "");
+      const hasShrunk = peers.some(({ mtuShrunk }) => mtuShrunk);
       session.printList(peers.map(peerRow), {
-        header: ["PEER", "ENCRYPTION", "PFS", "TRANSPORT", "INDEX", "KEY SINCE", "HEARD", ...(hasNames ? ["HOSTNAME"] : [])],
+        header: [
+          "PEER",
+          "ENCRYPTION",
+          "PFS",
+          "TRANSPORT",
+          "INDEX",
+          "KEY SINCE",
+          "HEARD",
+          ...(hasNames ? ["HOSTNAME"] : []),
+          ...(hasShrunk ? ["MTU"] : []),
+        ],
         cells: (one) => [
           one.Address,
           one.Handshake || one.Encryption,
@@ -155,6 +167,7 @@ function registerList(parent: Command, host: CliRun): void {
           one.Since === "" ? "" : ago(one.Since, now),
           one.HeardAt === "" ? (one.Heard ? "yes" : "no") : `yes, ${ago(one.HeardAt, now).toLowerCase()}`,
           ...(hasNames ? [one.Hostname] : []),
+          ...(hasShrunk ? [String(one.Mtu ?? "")] : []),
         ],
         id: (one) => one.Address,
         whole: [0, 7],

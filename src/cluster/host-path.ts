@@ -22,6 +22,7 @@ export const leads = (path: HostPath | undefined): path is Exclude<HostPath, { r
   path?.kind === "relayed" || (path?.kind === "direct" && path.roundTripMs !== null);
 
 const TCP_REASONS: Readonly<Record<TcpCause, string>> = {
+  narrow: "UDP loses large packets",
   blocked: `UDP port ${ESP_UDP_PORT} is blocked`,
   untested: "UDP hasn't answered yet",
   recovering: "UDP has only just begun to answer again. Weft returns to it once it has been steady for long enough",

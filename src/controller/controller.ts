@@ -60,6 +60,7 @@ import { isContainerStarting } from "./views/containers.ts";
 import { declaredNames } from "./views/declared-names.ts";
 import { http3Notes, natWarnings } from "./views/firewalls.ts";
 import { allLabelWarnings, pluginWarnings } from "./views/label-warnings.ts";
+import { narrowPathNotes, narrowPathWarnings } from "./views/narrow-paths.ts";
 import { withAllEndpoints } from "./views/networks.ts";
 import { oneOffWarnings } from "./views/one-offs.ts";
 import { dataWarnings } from "./views/project-data/data-warnings.ts";
@@ -281,6 +282,7 @@ export class CnmController {
       ...routeWarnings(this.#context),
       ...keyWarnings(this.#context),
       ...keyObstacleWarnings(this.#context),
+      ...narrowPathWarnings(this.#context),
       ...pluginWarnings(this.#context),
       ...dataWarnings(this.#context),
       ...membershipDiagnostics(this.#context).filter(({ severity }) => severity !== "note"),
@@ -308,6 +310,12 @@ export class CnmController {
   /** What may look like a fault to the administrator, but needs no action. */
   notes(): readonly Diagnostic[] {
     const membershipNotes = membershipDiagnostics(this.#context).filter(({ severity }) => severity === "note");
-    return [...routeNotes(this.#context), ...http3Notes(this.#context), ...projectNotes(this.#context), ...membershipNotes];
+    return [
+      ...routeNotes(this.#context),
+      ...http3Notes(this.#context),
+      ...projectNotes(this.#context),
+      ...membershipNotes,
+      ...narrowPathNotes(this.#context),
+    ];
   }
 }

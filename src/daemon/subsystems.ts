@@ -110,6 +110,7 @@ export async function startKeys(
       },
     },
     needStream: (member: number) => cluster.espStreams?.need(member),
+    declaredMtus: (peer: string) => datapath.declaredMtus(peer, underlay.mtuBytes),
     hasFastAes: () => datapath.info().cipher.hasFastAes === true,
     awaitsUpgrade: (id: string) => {
       const node = cluster.node(id);

@@ -177,7 +177,18 @@ export interface AssociationFigures {
 }
 
 /** A security association without its key. */
-export interface AssociationEntry extends Omit<AssociationDeclaration, "key">, AssociationFigures {}
+export interface AssociationEntry extends Omit<AssociationDeclaration, "key">, AssociationFigures {
+  /** Outbound: the longest IPv6 packet that networks had for the peer, also if it didn't fit the path. */
+  readonly longestIpv6Bytes: number;
+}
+
+/** What limits the packets that are encrypted for a peer, according to the declarations. */
+export interface DeclaredMtus {
+  /** The largest MTU of the encrypted networks that have the peer. 0: none has. */
+  readonly networkBytes: number;
+  /** The longest outer packet that the links allow. */
+  readonly linkBytes: number;
+}
 
 /** A session between two other hosts, with what was relayed since it was declared, or since the engine was replaced. */
 export interface RelayEntry extends RelayDeclaration {
@@ -473,8 +484,9 @@ export interface DatapathService extends Datapath {
   /** Sends an ESP dummy or a NAT keepalive to a peer. Returns false if the peer has no current association. */
   probe(peer: AddressText, what: "dummy" | "keepalive"): Promise<boolean>;
   /**
-   * Sends a peer a note: a payload of 1 to 200 bytes in a dummy packet, which other programs ignore. It goes to `place`, or to where the
-   * peer's ESP goes. Returns false if the peer has no current association, or if this host has no address of the place's family.
+   * Sends a peer a note: the payload of a dummy packet, which other programs ignore. The peer reads its first 200 bytes, and the rest is
+   * padding. It goes to `place`, or to where the peer's ESP goes. Returns false if the peer has no current association, or if this host has
+   * no address of the place's family.
    */
   tell(peer: AddressText, text: Uint8Array, place?: SocketAddress): Promise<boolean>;
   trace(options: TraceOptions): Promise<TraceResult>;

@@ -36,6 +36,7 @@ import type {
   DatapathOptions,
   DatapathService,
   DatapathStats,
+  DeclaredMtus,
   EspListener,
   EspTransport,
   FdbEntry,
@@ -462,6 +463,11 @@ export class WeftDatapath implements DatapathService {
 
   async probe(peer: string, what: "dummy" | "keepalive"): Promise<boolean> {
     return await this.#esp.probe(peer, what);
+  }
+
+  /** Returns what limits the packets that are encrypted for the peer. `ownLinkBytes`: the MTU of this host's link. */
+  declaredMtus(peer: string, ownLinkBytes: number): DeclaredMtus {
+    return this.#esp.declaredMtus(peer, ownLinkBytes);
   }
 
   async tell(peer: string, text: Uint8Array, place?: SocketAddress): Promise<boolean> {

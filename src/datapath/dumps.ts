@@ -108,8 +108,10 @@ export async function dumpBackends({ firstShard, rows, desired, fastPath }: Data
   });
 }
 
+type CountedAssociation = AssociationFigures & Pick<AssociationEntry, "longestIpv6Bytes"> & { readonly index: number };
+
 /** Reads what the engine counts for each association, from ASSOCIATION_REGION and HOST_REGION. */
-export function* associationFigures(sad: DataView, hosts: DataView): Generator<AssociationFigures & { readonly index: number }> {
+export function* associationFigures(sad: DataView, hosts: DataView): Generator<CountedAssociation> {
   for (const [at, index] of entriesOf(sad, abi.SA_LENGTH)) {
     if (sad.getUint32(at + abi.SA_USED, true) === 0) continue;
     const word = (field: number): bigint => sad.getBigUint64(at + field, true);
@@ -118,6 +120,7 @@ export function* associationFigures(sad: DataView, hosts: DataView): Generator<A
     yield {
       index,
       pathMtuBytes: path === 0 ? null : path,
+      longestIpv6Bytes: sad.getUint16(at + abi.SA_LONGEST_IPV6, true),
       sequence: word(abi.SA_SEQUENCE),
       packets: word(abi.SA_PACKETS),
       bytes: word(abi.SA_BYTES),

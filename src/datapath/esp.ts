@@ -4,7 +4,7 @@
 // The keys end with a worker, whether it dies or is replaced, and so does the record of how far each was used: sending with one of them
 // again could repeat a nonce. So its associations are dropped, encrypted networks stop, and the listener has to get new keys.
 import * as abi from "../../wasm/shared/abi.ts";
-import { NOTE_BYTES_MAX } from "../../wasm/shared/limits.ts";
+import { PADDED_NOTE_BYTES_MAX } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT, HANDSHAKE_HYBRID_LENGTH } from "../../wasm/shared/protocol.ts";
 import { unavailable } from "../base/errors.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
@@ -12,7 +12,7 @@ import { isStreamAddress, OWN_STREAM_ADDRESS } from "../net/stream-address.ts";
 import { isIpv6 } from "../net/text.ts";
 import { addressBytes, addressText, readAddress } from "./address-codec.ts";
 import type { Captures } from "./capture/captures.ts";
-import type { EspEvent, EspListener, EspTransport } from "./datapath-api.ts";
+import type { DeclaredMtus, EspEvent, EspListener, EspTransport } from "./datapath-api.ts";
 import type { DatapathState } from "./datapath-state.ts";
 import type { Delta } from "./desired/delta.ts";
 import { ALGORITHM_NUMBERS } from "./esp-algorithms.ts";
@@ -22,8 +22,11 @@ import type { ExpectedSender, NoteDestination, PortHandover, ReceivedHandshake }
 import type { AssociationKey } from "./sync/table-sync.ts";
 import { ASSOCIATION_INDEXES, type AssociationDeclaration, associations } from "./tables/associations.ts";
 import { checkRange } from "./tables/checks.ts";
+import { domains } from "./tables/domains.ts";
 import { HOST_INDEXES } from "./tables/hosts.ts";
+import { paths } from "./tables/paths.ts";
 import type { HostPort } from "./tables/underlay-ports.ts";
+import { vtepKey, vteps } from "./tables/vteps.ts";
 
 interface OpenEspPort extends HostPort {
   /** Empty for the port of the TCP streams. */
@@ -239,6 +242,15 @@ export class Esp {
     }
   }
 
+  /** `ownLinkBytes`: the MTU of this host's link. */
+  declaredMtus(peer: string, ownLinkBytes: number): DeclaredMtus {
+    const { desired } = this.#state;
+    let networkBytes = 0;
+    for (const { id, encrypted, mtuBytes } of desired.all(domains))
+      if (encrypted === true && mtuBytes > networkBytes && desired.get(vteps, vtepKey(id, peer)) !== undefined) networkBytes = mtuBytes;
+    return { networkBytes, linkBytes: Math.min(ownLinkBytes, desired.get(paths, peer)?.mtuBytes ?? ownLinkBytes) };
+  }
+
   /** Sends a datagram of the tunnel itself to a peer. Returns false if the peer has no current association. */
   async probe(peer: string, what: "dummy" | "keepalive"): Promise<boolean> {
     const vtep = this.#state.rows.indexes.of(HOST_INDEXES).indexOf(peer);
@@ -250,7 +262,7 @@ export class Esp {
 
   /** Sends a note to a peer. Returns false if the peer has no current association, or if this host has no address of the place's family. */
   async tell(peer: string, text: Uint8Array, place: SocketAddress | undefined): Promise<boolean> {
-    checkRange(text.length, 1, NOTE_BYTES_MAX, "length of a note");
+    checkRange(text.length, 1, PADDED_NOTE_BYTES_MAX, "length of a note");
     if (place !== undefined) checkRange(place.port, 1, 65535, "UDP port");
     const vtep = this.#state.rows.indexes.of(HOST_INDEXES).indexOf(peer);
     const to = place === undefined ? null : await this.#destination(place);

@@ -63,6 +63,13 @@ export type PeerPath =
   /** `shut`: the side where UDP seems to be blocked, if that is the reason. */
   | { readonly kind: "none"; readonly reason: string; readonly shut?: "here" | "there" };
 
+/** What probes have shown about the path that ESP takes to a peer. */
+export type ProbedMtu =
+  /** The path carries the networks' packets of `mtuBytes`. `isShrunk`: it loses longer ones. `losesIpv6`: IPv6 has needed more. */
+  | { readonly kind: "known"; readonly mtuBytes: number; readonly isShrunk: boolean; readonly losesIpv6: boolean }
+  /** The peer answers no probes. */
+  | { readonly kind: "ignored" };
+
 /** What a peer of the cluster can do about paths. */
 export interface PeerAbility {
   /** Whether neither host can connect to the other, so that they need a relay to start with. */
@@ -120,6 +127,8 @@ export interface KeyedPeer extends PeerTraffic {
   /** Where the peer's ESP is sent; null if not over UDP. */
   readonly remote: SocketAddress | null;
   readonly path: PeerPath;
+  /** Absent: the path hasn't been busy yet, or is a TCP stream. */
+  readonly mtu?: ProbedMtu;
 }
 
 /** A security association without its key. */

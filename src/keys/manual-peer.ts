@@ -75,6 +75,7 @@ export class ManualPeer implements Peer {
       heard: this.#isHeard,
       remote: this.#udpPort === null ? null : { address: this.address, port: this.#udpPort },
       path: { kind: "direct", roundTripMs: null },
+      mtu: { kind: "ignored" }, // it may be a kernel, which counts each dummy as an error
     };
   }
 

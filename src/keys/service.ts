@@ -15,7 +15,7 @@ import type { Machine } from "../base/machine.ts";
 import { SerialQueue } from "../base/serial-queue.ts";
 import { compareText } from "../base/text.ts";
 import { TrackedMap } from "../base/tracked.ts";
-import type { AssociationEntry, DatapathLog, DatapathService, EspEvent } from "../datapath/datapath-api.ts";
+import type { AssociationEntry, DatapathLog, DatapathService, DeclaredMtus, EspEvent } from "../datapath/datapath-api.ts";
 import { type Diagnostic, diagnostic } from "../diagnostics/diagnostic.ts";
 import { CLUSTER_PEER_PREFIX, clusterPeerKey, espAddressKey, espOldFileKey, PEER_SECRET_PREFIX, peerSecretKey } from "../store/keys.ts";
 import type { Entry, Put, Store } from "../store/store.ts";
@@ -62,6 +62,8 @@ export interface KeysOptions extends RandomSources {
   readonly relay: RelaySettings;
   /** Gets or keeps a TCP stream to the host with this number. Absent: there are none. */
   readonly needStream?: (member: number) => void;
+  /** Returns what limits the packets to a peer. Absent: no path's MTU is tested. */
+  readonly declaredMtus?: (peer: string) => DeclaredMtus;
   /** Reports whether the data path encrypts with the CPU's instructions for AES. Absent: it does. */
   readonly hasFastAes?: () => boolean;
   /** Reports whether the row of the cluster's host with this id says 0.7.0. Absent: none does. */
@@ -128,6 +130,7 @@ export class Keys implements KeyService {
       peers: () => [...this.#held.values()].map(({ peer }) => peer),
       monotonicMs: () => clock.monotonicMs(),
       needStream: (member) => options.needStream?.(member),
+      declaredMtus: options.declaredMtus ?? (() => ({ networkBytes: 0, linkBytes: 0 })),
     });
     this.#host = {
       datapath,

@@ -20,6 +20,6 @@ export const isStreamAddress = (address: string): boolean => address.startsWith(
 
 /**
  * Why ESP uses TCP. `blocked`: UDP has lost several rounds of pings. `untested`: it hasn't had that many. `recovering`: it answers again,
- * but not for long enough yet.
+ * but not for long enough yet. `narrow`: it answers, but loses large packets.
  */
-export type TcpCause = "blocked" | "untested" | "recovering";
+export type TcpCause = "blocked" | "untested" | "recovering" | "narrow";

@@ -8,7 +8,7 @@ export interface Tunnel {
 }
 
 /** The UDP and VXLAN headers, and the inner Ethernet header. */
-const VXLAN_BYTES = 8 + 8 + 14;
+export const VXLAN_BYTES = 8 + 8 + 14;
 /** What ESP in UDP adds outside the encrypted part (RFC 3948): the UDP header, SPI and sequence number, IV, and ICV. */
 const ESP_IN_UDP_BYTES = 8 + 8 + 8 + 16;
 /** What the encrypted part contains apart from the inner packet: VXLAN's headers, and ESP's trailer. Its length is a multiple of four. */

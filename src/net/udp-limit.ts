@@ -4,8 +4,8 @@ import { isIpv6 } from "./text.ts";
 /** Every host can carry packets of this size (RFC 791, RFC 8200). */
 export const leastLength = (address: string): number => (isIpv6(address) ? 1280 : 576);
 
-/** Common MTUs, and steps between them. Each costs the other host a thread for two seconds. */
-const LENGTHS = [8896, 4000, 1500, 1492, 1460, 1440, 1420, 1400, 1380, 1360, 1340, 1300, 1280, 1200, 1000];
+/** Common MTUs, and steps between them. In a probe of a plain network, each costs the other host a thread for two seconds. */
+export const LENGTHS: readonly number[] = [8896, 4000, 1500, 1492, 1460, 1440, 1420, 1400, 1380, 1360, 1340, 1300, 1280, 1200, 1000];
 
 /** Returns those of the lengths that arrive. It may leave out all but the longest. */
 export type SendLengths = (lengths: readonly number[]) => Promise<readonly number[]>;

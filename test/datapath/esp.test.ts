@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { keyBytes } from "../../src/datapath/esp-algorithms.ts";
 import * as abi from "../../wasm/shared/abi.ts";
 import { ESP_EVENTS, SAD, UNKNOWN_SPIS } from "../../wasm/shared/layout.ts";
-import { NOTE_BYTES_MAX, REPLAY_WINDOW } from "../../wasm/shared/limits.ts";
+import { NOTE_BYTES_MAX, PADDED_NOTE_BYTES_MAX, REPLAY_WINDOW } from "../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../wasm/shared/protocol.ts";
 import { type NodeKey, nodeCipher } from "../support/engine/node-cipher.ts";
 import { concat, frame, pattern, vnetHeader } from "../support/engine/oracle.ts";
@@ -502,14 +502,17 @@ describe.each(BUILDS)("ESP (%s)", (build) => {
     expect(a.run([{ port: TAP, frame: datagram(40) }])).toMatchObject([{ destination: destinationOf(B), destinationPort: ESP_UDP_PORT }]);
   });
 
-  it("reports no text of a dummy that is empty, replayed, forged or longer than a note", () => {
+  it("reports no text of a dummy that is empty, replayed or forged, and no padding", () => {
     const { a, b, key } = pair(build);
     const note = a.tell(1, pattern(20, 1))[0]!.bytes.slice();
     const forged = note.slice();
     forged[20]! ^= 1;
     const long = concat(pattern(NOTE_BYTES_MAX + 2, 1), Uint8Array.of(0, 59));
     b.run([fromA(forged), fromA(note), fromA(note), fromA(sealed(key, 2, long)), fromA(sealed(key, 3, Uint8Array.of(1, 2, 2, 59)))]);
-    expect(events(b).flatMap(({ kind, bytes }) => (kind === abi.ESP_EVENT_TOLD ? [bytes] : []))).toEqual([pattern(20, 1)]);
+    expect(events(b).flatMap(({ kind, bytes }) => (kind === abi.ESP_EVENT_TOLD ? [bytes] : []))).toEqual([
+      pattern(20, 1),
+      long.subarray(0, NOTE_BYTES_MAX),
+    ]);
     expect(b.drops()).toEqual({ "esp-forged": 1, "esp-replayed": 1, "esp-dummy": 3 });
   });
 
@@ -519,7 +522,7 @@ describe.each(BUILDS)("ESP (%s)", (build) => {
     expect(b.tell(1, text)).toEqual([]);
     expect(a.tell(7, text)).toEqual([]);
     for (const port of [UNDERLAY, TAP, 99]) expect(a.tell(1, text, { port, address: B, udpPort: 4500 })).toEqual([]);
-    expect(a.tell(1, pattern(NOTE_BYTES_MAX + 1, 1))).toEqual([]);
+    expect(a.tell(1, pattern(PADDED_NOTE_BYTES_MAX + 1, 1))).toEqual([]);
     expect([a.lawDifference(), a.counter("originated"), sequenceOf(a, OUT)]).toEqual([0, 0, 0n]);
   });
 });

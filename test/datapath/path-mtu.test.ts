@@ -2,6 +2,7 @@
 //
 //   A's sandbox 02:..:02 ── A (outer 192.0.2.1, 2001:db8::1) ── a router that says too much ── VTEP ── 02:..:20
 import { beforeEach, describe, expect, it } from "vitest";
+import { VXLAN_BYTES } from "../../src/net/tunnel-length.ts";
 import * as abi from "../../wasm/shared/abi.ts";
 import { ESP_EVENTS, SAD, VTEPS } from "../../wasm/shared/layout.ts";
 import { PATH_MTU_AGE_S } from "../../wasm/shared/limits.ts";
@@ -16,6 +17,7 @@ import {
   ipv4,
   ipv6,
   type L4,
+  mappedAddress,
   mssOption,
   pattern,
   rawL4,
@@ -154,7 +156,7 @@ describe.each(BUILDS)("path MTU (%s)", (build) => {
     });
 
     it("is known from the start where the host knows the other one's link", () => {
-      engine.exports.vtepLink(1, 1400);
+      engine.exports.vtepLink(1, 1400, 1300);
       const [error] = send(engine, frameOf(1400));
       expect([error!.port, checksumFault(error!.frame)]).toEqual([TAP, ""]);
       const most = 14 + new DataView(error!.frame.buffer, error!.frame.byteOffset).getUint16(40);
@@ -162,8 +164,41 @@ describe.each(BUILDS)("path MTU (%s)", (build) => {
       expect(longest).toMatchObject({ port: ESP });
       expect(longest!.bytes.length + overhead(variant)).toBeLessThanOrEqual(1400);
       expect(longest!.bytes.length + overhead(variant)).toBeGreaterThan(1396);
-      engine.exports.vtepLink(1, 0);
+      engine.exports.vtepLink(1, 0, 0);
       expect(send(engine, frameOf(1400))).toMatchObject([{ port: ESP }]);
+    });
+
+    const limit = (mtuBytes: number): void => {
+      engine.argument(mappedAddress(ends(variant.family)[1]));
+      expect(engine.exports.spdSet(1, OUT, mtuBytes)).toBe(0);
+    };
+
+    it("is the association's own, if that has one", () => {
+      limit(1200);
+      expect(send(engine, frameOf(14 + 1200))).toMatchObject([{ port: ESP }]);
+      const [error] = send(engine, frameOf(14 + 1201));
+      expect(new DataView(error!.frame.buffer, error!.frame.byteOffset).getUint16(40)).toBe(1200);
+    });
+
+    it("ignores the link if the association has its own, but not a router's error", () => {
+      engine.exports.vtepLink(1, 1300, 1300);
+      limit(9000);
+      expect(send(engine, frameOf(1400))).toMatchObject([{ port: ESP }]);
+      hear(engine, variant, tooBig(variant, wire, 1400));
+      expect(send(engine, frameOf(1400))).toMatchObject([{ port: TAP }]);
+    });
+
+    it("is tested by a padded note that is as long as the packet, whatever the limit is", () => {
+      const { length } = send(engine, frameOf(14 + 1408))[0]!.bytes;
+      limit(1200);
+      expect(engine.tell(1, new Uint8Array(1408 + VXLAN_BYTES))[0]!.bytes).toHaveLength(length);
+    });
+
+    it("records the longest IPv6 packet, also if it doesn't fit", () => {
+      limit(1200);
+      send(engine, v6(udp({ source: 1000, destination: 2000 }, pattern(1280 - 48))));
+      send(engine, v6(udp({ source: 1000, destination: 2000 }, pattern(10))));
+      expect(engine.view.getUint16(SAD + OUT * abi.SA_LENGTH + abi.SA_LONGEST_IPV6, true)).toBe(1280);
     });
 
     it("is not believed of packets that we did not send", () => {

@@ -313,7 +313,10 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
 
     it("is known from the start where the host knows the other one's link, as long as that is so", () => {
       const { exports } = engine;
-      expect([exports.vtepLink(1, 1400), exports.vtepLink(9, 1400), exports.vtepLink(1, 575)]).toEqual([0, REFUSED_UNKNOWN, REFUSED_RANGE]);
+      expect(exports.vtepLink(1, 1500, 1400)).toBe(0);
+      expect(exports.vtepLink(9, 1400, 1400)).toBe(REFUSED_UNKNOWN);
+      expect(exports.vtepLink(1, 575, 1400)).toBe(REFUSED_RANGE);
+      expect(exports.vtepLink(1, 1400, 575)).toBe(REFUSED_RANGE);
       const [error] = send(engine, frameOf(longest + 1));
       expect([error!.port, checksumFault(error!.frame)]).toEqual([TAP, ""]);
       expect(new DataView(error!.frame.buffer, error!.frame.byteOffset).getUint16(40)).toBe(longest - 14);
@@ -324,7 +327,7 @@ describe.each(BUILDS)("path MTU in the clear (%s)", (build) => {
       expect(send(engine, frameOf(longest))).toMatchObject([{ port: TAP }]);
       engine.vtep(1, family === 4 ? "192.0.2.77" : "2001:db8::77", UNDERLAY, [DOMAIN]);
       expect(send(engine, frameOf(longest + 1))).toMatchObject([{ port: TAP }]);
-      exports.vtepLink(1, 0);
+      exports.vtepLink(1, 0, 0);
       expect(send(engine, frameOf(1440))).toMatchObject([{ port: UNDERLAY }]);
     });
 

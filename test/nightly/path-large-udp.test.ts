@@ -1,5 +1,6 @@
 // Routers that drop large packets and send no ICMP error: the hosts measure the path, and large transfers work in both directions.
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { diagnosticsOf } from "../support/encryption/fallback-hosts.ts";
 import { Lab } from "../support/hosts.ts";
 import { inhabit, init, join, typeOn, whole } from "../support/topologies/cloud-steps.ts";
 import { Clouds, type Machine } from "../support/topologies/clouds.ts";
@@ -60,8 +61,21 @@ async function narrow(machines: readonly Machine[], rule: string): Promise<void>
 const server = (): Promise<Machine> => clouds.server("worker", "203.0.113.72");
 const ENCRYPTED = ["--opt", "encrypted"];
 
+it("copes with a router that starts to drop large packets of VXLAN", async () => {
+  const machines = await Promise.all([clouds.server("manager", MANAGER), server()]);
+  const [manager, worker] = machines;
+  await join(worker, await init(manager), MANAGER);
+  await createNetwork(machines, ["--opt", "encrypted=false"]);
+  expect(await findings(worker)).toEqual([]);
+
+  await narrow(machines, "udp length > 1400 drop");
+  const found = await findings(worker);
+  expect(found).toMatchObject([{ Level: "note", Finding: expect.stringMatching(/^UDP packets of \d+ bytes reach peer 203.0.113.71/) }]);
+  expect(await transfers(worker, manager)).toBe(true);
+  expect(await transfers(manager, worker)).toBe(true);
+});
+
 it.each([
-  ["VXLAN", server, ["--opt", "encrypted=false"], "udp length > 1400 drop"],
   ["ESP alone, and pings too", server, ENCRYPTED, "udp dport 4500 udp length > 1300 drop; ip protocol icmp drop"],
   ["ESP from another cloud", () => clouds.machine("gcp", "worker", 5, { public: "198.51.100.137" }), ENCRYPTED, "udp length > 1300 drop"],
   ["ESP from behind a NAT", () => clouds.machine("home", "worker", 10), ENCRYPTED, "udp length > 1300 drop"],
@@ -73,10 +87,10 @@ it.each([
   expect(await findings(worker)).toEqual([]);
 
   await narrow(machines, rule);
-  const found = await findings(worker);
-  expect(found).toMatchObject([{ Level: "note", Finding: expect.stringMatching(/^UDP packets of \d+ bytes reach peer 203.0.113.71/) }]);
   expect(await transfers(worker, manager)).toBe(true);
   expect(await transfers(manager, worker)).toBe(true);
+  expect((await diagnosticsOf(worker.daemon)).map(({ code }) => code)).toContain("path-narrow");
+  expect(await findings(worker)).toEqual([]);
 });
 
 it.each([

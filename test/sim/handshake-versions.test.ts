@@ -124,3 +124,19 @@ describe.each(LAYOUTS)("a relay, and twice %s", (_, add, withinS) => {
     });
   });
 });
+
+it("pads no probe towards the previous release, and doesn't shrink its packets", async () => {
+  const cluster = new Cluster(1);
+  const [upgraded, previous] = [await cluster.server(), await cluster.server(false)];
+  await install(
+    cluster,
+    previous,
+    previousKeys(() => true),
+  );
+  upgraded.host.awaited.add(idOf(previous.number));
+  await cluster.meet();
+  await cluster.pass(30, [upgraded, previous]);
+  expect(cluster.world.recorded.filter(({ packetBytes = 0 }) => packetBytes > 200)).toEqual([]);
+  expect(upgraded.host.keys!.peers()).toMatchObject([{ heard: true, mtu: { kind: "ignored" } }]);
+  expect(upgraded.host.entries().filter(({ mtuBytes }) => mtuBytes !== undefined)).toEqual([]);
+});

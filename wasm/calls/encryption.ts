@@ -57,7 +57,8 @@ export function saDelete(sa: u32): void {
   sad.remove(sa);
 }
 
-export function spdSet(vtep: u32, sa: u32): u32 {
+export function spdSet(vtep: u32, sa: u32, mtuBytes: u32): u32 {
+  if (mtuBytes > 0xffff) return REFUSED_RANGE;
   if (!vteps.isSet(vtep) || !sad.isSet(sa)) return REFUSED_UNKNOWN;
   if (<u32>sad.at(sa).vtep != vtep || (sad.at(sa).flags & SA_FLAG_OUTBOUND) == 0) return REFUSED_RANGE;
   const entry = sad.at(sa);
@@ -67,6 +68,7 @@ export function spdSet(vtep: u32, sa: u32): u32 {
   if (before.remoteLow != low || before.remoteHigh != high) vteps.at(vtep).pathMtu = 0; // ESP changes to another path
   entry.remoteLow = low;
   entry.remoteHigh = high;
+  entry.mtuBytes = <u16>mtuBytes;
   spd.set(vtep, sa);
   path.changed();
   return DONE;

@@ -161,11 +161,16 @@ export function vtepSet(vtep: u32, udpPort: u32, underlayPort: u32): u32 {
   return DONE;
 }
 
-/** Sets the longest IP packet that the link of `vtep` carries. 0: no limit below what the networks need. */
-export function vtepLink(vtep: u32, mtuBytes: u32): u32 {
-  if (mtuBytes != 0 && (mtuBytes < <u32>PATH_MTU_MIN_IPV4 || mtuBytes > 0xffff)) return REFUSED_RANGE;
+function isLinkMtu(bytes: u32): bool {
+  return bytes == 0 || (bytes >= <u32>PATH_MTU_MIN_IPV4 && bytes <= 0xffff);
+}
+
+/** Sets the longest IP packets that reach `vtep`, with ESP and with plaintext. 0: no limit below what the networks need. */
+export function vtepLink(vtep: u32, mtuBytes: u32, plainMtuBytes: u32): u32 {
+  if (!isLinkMtu(mtuBytes) || !isLinkMtu(plainMtuBytes)) return REFUSED_RANGE;
   if (!vteps.isSet(vtep)) return REFUSED_UNKNOWN;
-  vteps.at(vtep).linkMtu = mtuBytes;
+  vteps.at(vtep).linkMtu = <u16>mtuBytes;
+  vteps.at(vtep).plainLinkMtu = <u16>plainMtuBytes;
   return DONE;
 }
 

@@ -7,8 +7,10 @@
 //   └─────┴───────┴──────┴──────┴─────────┴──────────┴─────┴──────┴──────┴──────┴──────────┴─────────┴───────┘
 //   48             56          64         72     80       88          96       100  104      120
 //   ┌─────────────┬───────────┬──────────┬──────┬────────┬───────────┬────────┬────┬────────┬───────┐
-//   │ packetLimit │ byteLimit │ replayed │ late │ forged │ malformed │ pseudo │    │ remote │ first │ 128
+//   │ packetLimit │ byteLimit │ replayed │ late │ forged │ malformed │ pseudo │ .. │ remote │ first │ 128
 //   └─────────────┴───────────┴──────────┴──────┴────────┴───────────┴────────┴────┴────────┴───────┘
+//
+// At 100 are mtuBytes and longestIpv6.
 //
 // remote: the destination, which may be a NAT and not the VTEP's own address; of an inbound association, with seenPort, where the peer's
 // last datagram came from. Neither is part of the protection, so both may change.
@@ -19,7 +21,7 @@
 // @ts-nocheck: AssemblyScript's decorators
 import {
   SA_BYTE_LIMIT, SA_BYTES, SA_FIRST, SA_FLAGS, SA_FORGED, SA_ICV_BYTES, SA_LATE, SA_LENGTH, SA_MALFORMED, SA_PACKET_LIMIT, SA_PACKETS,
-  SA_PORT, SA_PSEUDO, SA_REMOTE, SA_REPLAYED, SA_SEQUENCE, SA_SPI, SA_UDP_PORT, SA_USED, SA_VTEP,
+  SA_LONGEST_IPV6, SA_MTU, SA_PORT, SA_PSEUDO, SA_REMOTE, SA_REPLAYED, SA_SEQUENCE, SA_SPI, SA_UDP_PORT, SA_USED, SA_VTEP,
 } from "../shared/abi";
 
 @unmanaged export class SecurityAssociation {
@@ -44,7 +46,8 @@ import {
   forged: u64;
   malformed: u64;
   pseudo: u32; // with SA_FLAG_CHECKSUM: the sum of both addresses, folded, in memory order
-  pad2: u32;
+  mtuBytes: u16; // outbound: the longest inner packet that its path carries, 0: what the links allow
+  longestIpv6: u16; // outbound: the longest inner IPv6 packet so far, also if it was dropped
   remoteLow: u64; // the address's bytes 0..8 as loaded
   remoteHigh: u64; // 8..16
   first: u64; // the host's lower bound for `sequence`
@@ -60,6 +63,8 @@ if (offsetof<SecurityAssociation>("icvBytes") != SA_ICV_BYTES) ERROR("icvBytes i
 if (offsetof<SecurityAssociation>("packetLimit") != SA_PACKET_LIMIT) ERROR("packetLimit is not at SA_PACKET_LIMIT");
 if (offsetof<SecurityAssociation>("byteLimit") != SA_BYTE_LIMIT) ERROR("byteLimit is not at SA_BYTE_LIMIT");
 if (offsetof<SecurityAssociation>("pseudo") != SA_PSEUDO) ERROR("pseudo is not at SA_PSEUDO");
+if (offsetof<SecurityAssociation>("mtuBytes") != SA_MTU) ERROR("mtuBytes is not at SA_MTU");
+if (offsetof<SecurityAssociation>("longestIpv6") != SA_LONGEST_IPV6) ERROR("longestIpv6 is not at SA_LONGEST_IPV6");
 if (offsetof<SecurityAssociation>("first") != SA_FIRST) ERROR("first is not at SA_FIRST");
 if (offsetof<SecurityAssociation>("remoteLow") != SA_REMOTE) ERROR("remoteLow is not at SA_REMOTE");
 if (offsetof<SecurityAssociation>("used") != SA_USED) ERROR("used is not at SA_USED");

@@ -212,7 +212,8 @@ export function espDecrypt(): void {
   if (payload < 0) return malformed(sa);
   const nextHeader = esp.nextHeader(plaintext, length);
   if (nextHeader == IP_PROTOCOL_NONE) {
-    if (payload != 0 && payload <= NOTE_BYTES_MAX) espEvent.add(ESP_EVENT_TOLD, index, sa.spi, buffer, plaintext, payload);
+    // Whatever follows the longest text is padding.
+    if (payload != 0) espEvent.add(ESP_EVENT_TOLD, index, sa.spi, buffer, plaintext, min(payload, NOTE_BYTES_MAX));
     return DROP_ESP_DUMMY;
   }
   if (nextHeader != IP_PROTOCOL_UDP) {

@@ -16,7 +16,7 @@ import { DIRECTION_TX, DOMAIN_FLAG_ENCRYPTED, EVENT_TO_VTEP, PORT_UNDERLAY, VNI_
 import { DROP_MTU_EXCEEDED, DROP_NO_UNDERLAY, DROP_VNI_UNKNOWN, DROP_VTEP_UNKNOWN, DROP_VXLAN_NESTED } from "../shared/counters";
 import { MTU_MIN_IPV6 } from "../shared/limits";
 import { NODE_ESP_ENCRYPT, NODE_PORT_OUTPUT, NODE_UNDERLAY_OUTPUT, NODE_VXLAN_ENCAP } from "../shared/nodes";
-import { ETHERTYPE_IPV4, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
+import { ETHERTYPE_IPV4, ETHERTYPE_IPV6, IP_PROTOCOL_TCP, IP_PROTOCOL_UDP } from "../shared/protocol";
 import * as ethernet from "../wire/ethernet";
 import * as ipv6 from "../wire/ipv6";
 import * as udp from "../wire/udp";
@@ -33,7 +33,7 @@ import { isPlain } from "../esp/marks";
 import * as fastPath from "../state/fast-path";
 import * as domains from "../tables/bridge-domain";
 import { isTunnelEnd4, isTunnelEnd6 } from "../tables/nested";
-import { frameMax } from "../tables/path";
+import { frameMax, isLimited, noteIpv6 } from "../tables/path";
 import * as ports from "../tables/port";
 import * as sad from "../tables/sad";
 import * as secondPort from "../tables/second-port";
@@ -52,10 +52,15 @@ function nested(packet: Packet, udpPort: u32): bool {
     : isTunnelEnd6(ipv6.destination(ip), udpPort, 0);
 }
 
+/** The length of the frame, or of its segments. */
+function lengthOnWire(packet: Packet): u32 {
+  return packet.gso == 0 ? packet.length : <u32>packet.payload + packet.segment;
+}
+
 /** Reports whether the frame, or a segment of it, is too long for the path to its VTEP. If so, drops it and sends an ICMP error. */
 function exceedsPath(packet: Packet, encrypted: bool): bool {
   const most = frameMax(packet.toVtep, encrypted);
-  const length = packet.gso == 0 ? packet.length : <u32>packet.payload + packet.segment;
+  const length = lengthOnWire(packet);
   if (most == 0 || length <= most) return false;
   if (packet.l3 != 0) {
     // IPv6 has no MTU below 1280 (RFC 8200 section 5), so a lower value would be useless.
@@ -115,7 +120,8 @@ export function vxlanEncap(): void {
       continue;
     }
     const encrypted = (domain.flags & DOMAIN_FLAG_ENCRYPTED) != 0;
-    if (vteps.pathBytes(packet.toVtep, encrypted) != 0 && exceedsPath(packet, encrypted)) continue;
+    if (encrypted && <u32>packet.ethertype == <u32>ETHERTYPE_IPV6) noteIpv6(packet.toVtep, lengthOnWire(packet) - packet.l3);
+    if (isLimited(packet.toVtep, encrypted) && exceedsPath(packet, encrypted)) continue;
     if (knows && !encrypted && fastPath.isNew(packet) && fastPath.mayGoOut(packet)) handOver(packet, vtep);
     if (capturing && ports.captured(port, packet.domain)) capture.copy(packet, port, DIRECTION_TX);
     trace.mark(packet, EVENT_TO_VTEP, packet.toVtep, vni, 0);

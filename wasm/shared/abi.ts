@@ -300,7 +300,8 @@ export const VTEP_UDP_PORT = 16; // u16
 export const VTEP_PORT = 18; // u16
 export const VTEP_USED = 20; // u32
 export const VTEP_PATH_MTU = 28; // u32: the longest IP packet with ESP that the path carries, 0: as much as the network needs
-export const VTEP_LINK_MTU = 60; // u32: that of the host's own link, 0: not known to be narrow
+export const VTEP_LINK_MTU = 60; // u16: that of the host's own link, 0: not known to be narrow
+export const VTEP_PLAIN_LINK_MTU = 62; // u16: the same for plaintext, whose probes may have found less
 
 /** The MAC of all VIPs: locally administered, and containing "WEFT". No frame to it leaves the host. */
 export const VIP_MAC_HIGH = 0x0a57;
@@ -609,6 +610,8 @@ export const SA_LATE = 72;
 export const SA_FORGED = 80;
 export const SA_MALFORMED = 88;
 export const SA_PSEUDO = 96; // u32
+export const SA_MTU = 100; // u16
+export const SA_LONGEST_IPV6 = 102; // u16
 export const SA_REMOTE = 104; // 16 B
 export const SA_FIRST = 120; // u64
 

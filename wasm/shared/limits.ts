@@ -118,6 +118,8 @@ export const SA_MAX = 8192;
 export const RELAY_MAX = 16384;
 /** The longest text of a note: a dummy packet that carries a message between two control planes. */
 export const NOTE_BYTES_MAX = 200;
+/** The longest note with the padding that follows its text. That is more than any jumbo frame. */
+export const PADDED_NOTE_BYTES_MAX = 16384;
 /** Datagrams with unknown SPIs that are reported between two reads. */
 export const UNKNOWN_SPIS_MAX = 128;
 /** Bits of a replay window's ring. The window is one word shorter (RFC 6479). */

@@ -9,6 +9,8 @@
 import { TRANSLATED, TRANSLATED_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
 import { ESP_HEADER_LENGTH, ESP_IV_LENGTH, ESP_TRAILER_LENGTH, UDP_HEADER_LENGTH, VXLAN_HEADER_LENGTH } from "../shared/protocol";
+import { SecurityAssociation } from "../esp/sa";
+import * as ethernet from "../wire/ethernet";
 import * as ipv4 from "../wire/ipv4";
 import * as ipv6 from "../wire/ipv6";
 import * as mapped from "../wire/mapped";
@@ -32,12 +34,32 @@ const INNER: u32 = UDP_HEADER_LENGTH + VXLAN_HEADER_LENGTH + ESP_TRAILER_LENGTH;
 export function frameMax(vtep: u32, encrypted: bool): u32 {
   const bytes = vteps.pathBytes(vtep, encrypted);
   if (!encrypted) return bytes == 0 ? 0 : bytes - plainOverhead(vtep);
-  const index = bytes == 0 ? 0 : spd.outbound(vtep);
+  const index = spd.outbound(vtep);
   if (!sad.isSet(index)) return 0;
   const sa = sad.at(index);
+  if (sa.mtuBytes == 0) return bytes == 0 ? 0 : sealedFrameMax(sa, bytes);
+  // The association's own MTU replaces the link's, which doesn't limit a TCP stream.
+  const own = <u32>sa.mtuBytes + ethernet.LENGTH;
+  const learned = vteps.at(vtep).pathMtu;
+  return learned == 0 ? own : min(own, sealedFrameMax(sa, learned));
+}
+
+/** The longest frame that the association can send in an IP packet of `bytes`. */
+function sealedFrameMax(sa: SecurityAssociation, bytes: u32): u32 {
   const isIpv4 = mapped.isIpv4(sa.remoteLow, sa.remoteHigh); // the VTEP's own address may be of the other family
   const outer = (isIpv4 ? ipv4.LENGTH : ipv6.LENGTH) + (sa.udpPort == 0 ? 0 : <u32>UDP_HEADER_LENGTH);
   return ((bytes - outer - ESP_HEADER_LENGTH - ESP_IV_LENGTH - sa.icvBytes) & ~3) - INNER;
+}
+
+/** Reports whether anything limits the frames to `vtep`. It costs less than `frameMax`. */
+@inline export function isLimited(vtep: u32, encrypted: bool): bool {
+  return vteps.pathBytes(vtep, encrypted) != 0 || (encrypted && sad.at(spd.outbound(vtep)).mtuBytes != 0);
+}
+
+/** Records the length of an IPv6 packet that is to be encrypted for `vtep`. The control plane then knows whether its path is too narrow. */
+@inline export function noteIpv6(vtep: u32, bytes: u32): void {
+  const index = spd.outbound(vtep);
+  if (index != 0 && bytes > <u32>sad.at(index).longestIpv6) sad.at(index).longestIpv6 = <u16>min<u32>(bytes, 0xffff);
 }
 
 /** Must be called after a VTEP's association or remote address changes. */

@@ -8,13 +8,15 @@
 // An IPv4 address is stored as ::ffff:a.b.c.d. Transmit descriptors refer to it here. pathMtu is what node path-mtu learned from errors
 // about ESP, and plainMtu from errors about plaintext. The latter prove less, so they don't affect ESP. state/path-proof uses the fields
 // for suspicion and proof. A sweep each second removes what has expired. linkMtu is what the control plane knows of the other host's link,
-// whose switch reports no packet that is too long.
+// whose switch reports no packet that is too long. plainLinkMtu follows it, and includes the result of probes for plaintext.
 //
 // VTEP_INDEX leads from a sender's address to its VTEP. An index entry has only the number, and the address is compared in the VTEP's
 // entry.
 //
 // @ts-nocheck: AssemblyScript's decorators
-import { VTEP_ADDRESS, VTEP_LENGTH, VTEP_LINK_MTU, VTEP_PATH_MTU, VTEP_PORT, VTEP_UDP_PORT, VTEP_USED } from "../shared/abi";
+import {
+  VTEP_ADDRESS, VTEP_LENGTH, VTEP_LINK_MTU, VTEP_PATH_MTU, VTEP_PLAIN_LINK_MTU, VTEP_PORT, VTEP_UDP_PORT, VTEP_USED,
+} from "../shared/abi";
 import { VTEPS, VTEPS_LENGTH, VTEP_INDEX, VTEP_INDEX_LENGTH } from "../shared/layout";
 import { VTEP_MAX } from "../shared/limits";
 import * as mapped from "../wire/mapped";
@@ -37,7 +39,8 @@ import * as agreement from "./agreement";
   suspectedUntil: u32;
   proofBytes: u32; // length of the IP packet whose beginning is in PATH_PROOFS, 0: none
   proofSecond: u32; // second in which it was sent
-  linkMtu: u32; // longest IP packet that the other host's link carries, 0: as much as the network needs
+  linkMtu: u16; // longest IP packet that the other host's link carries, 0: as much as the network needs
+  plainLinkMtu: u16; // the same for plaintext VXLAN
 }
 
 if (offsetof<Vtep>() != VTEP_LENGTH) ERROR("Vtep must be VTEP_LENGTH bytes");
@@ -47,6 +50,7 @@ if (offsetof<Vtep>("port") != VTEP_PORT) ERROR("port is not at VTEP_PORT");
 if (offsetof<Vtep>("used") != VTEP_USED) ERROR("used is not at VTEP_USED");
 if (offsetof<Vtep>("pathMtu") != VTEP_PATH_MTU) ERROR("pathMtu is not at VTEP_PATH_MTU");
 if (offsetof<Vtep>("linkMtu") != VTEP_LINK_MTU) ERROR("linkMtu is not at VTEP_LINK_MTU");
+if (offsetof<Vtep>("plainLinkMtu") != VTEP_PLAIN_LINK_MTU) ERROR("plainLinkMtu is not at VTEP_PLAIN_LINK_MTU");
 
 const LENGTH: usize = VTEP_LENGTH;
 
@@ -132,7 +136,8 @@ export function remove(vtep: u32): void {
 @inline export function pathBytes(vtep: u32, encrypted: bool): u32 {
   const entry = at(vtep);
   const learned = encrypted ? entry.pathMtu : entry.plainMtu;
-  return learned == 0 || (entry.linkMtu != 0 && entry.linkMtu < learned) ? entry.linkMtu : learned;
+  const link: u32 = encrypted ? entry.linkMtu : entry.plainLinkMtu;
+  return learned == 0 || (link != 0 && link < learned) ? link : learned;
 }
 
 /** Reports whether the path may be narrower for plaintext than is known. The engine then has to see what is sent (state/path-proof). */

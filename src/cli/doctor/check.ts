@@ -62,8 +62,8 @@ export interface Answers {
   readonly overlays: readonly Overlay[];
   /** The names of this host's sandboxes that are Docker's containers. */
   readonly containers: readonly string[];
-  /** Has the daemon send UDP packets to the overlay port of a host of the cluster, and returns the lengths that have arrived. */
-  readonly sendLengths?: (name: string, encrypted: boolean, lengths: readonly number[]) => Promise<readonly number[]>;
+  /** Has the daemon send UDP packets to the VXLAN port of a host of the cluster, and returns the lengths that have arrived. */
+  readonly sendLengths?: (name: string, lengths: readonly number[]) => Promise<readonly number[]>;
 }
 
 export interface Peer {
@@ -86,6 +86,8 @@ export interface Overlay {
   readonly name: string;
   readonly encrypted: boolean;
   readonly enableIpv6: boolean;
+  /** Whether Weft has created it for itself, so that users can't recreate it. */
+  readonly isOwn?: boolean;
   /** The MTU inside. Null: as large as the underlay allows. */
   readonly mtuBytes: number | null;
   readonly peers: readonly { readonly address: string; readonly port: number }[];

@@ -12,6 +12,7 @@ import { loadConfig } from "../../config/load.ts";
 import { portableConfig } from "../../config/portable.ts";
 import { portableSocket } from "../../config/socket.ts";
 import { isIpv6 } from "../../net/text.ts";
+import { isDoor } from "../../records/doors.ts";
 import { addCommand } from "../command.ts";
 import type { CliRun, CliSession } from "../session.ts";
 import { type Answers, type ClusterHost, carryOut, type Examined, type Outcome, type Overlay, type Peer, type Settings } from "./check.ts";
@@ -134,8 +135,8 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
   const keyed = allKeyed.filter(({ node }) => !excused.includes(node));
   const overlays = inspected.map((one) => overlayOf(one, members));
   const containers = sandboxes.flatMap(({ name, engine }) => (engine === "docker" ? name : []));
-  const sendLengths: Answers["sendLengths"] = async (node, encrypted, lengths) =>
-    (await client.call("cluster", "TestPorts", { node, encrypted, lengths: [...lengths] })).lengths;
+  const sendLengths: Answers["sendLengths"] = async (node, lengths) =>
+    (await client.call("cluster", "TestPorts", { node, lengths: [...lengths] })).lengths;
   return { info, containers, peers: [...fixed, ...members], keyed, overlays, hosts: [...members, ...distant], sendLengths };
 }
 
@@ -167,12 +168,13 @@ async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__
 }
 
 function overlayOf({ network, peers }: InspectNetworkResponse__Output, members: readonly Peer[]): Overlay {
-  const { name, enableIpv6, options } = network!;
+  const { name, enableIpv6, labels, options } = network!;
   const mtu = options["com.docker.network.driver.mtu"];
   const encrypted = options.encrypted;
   return {
     ...{ name, enableIpv6, peers: [...peers, ...members] },
     encrypted: encrypted !== undefined && !/^(0|f|false)$/i.test(encrypted),
+    isOwn: isDoor({ labels }),
     mtuBytes: mtu === undefined ? null : Number(mtu),
   };
 }

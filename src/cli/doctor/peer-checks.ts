@@ -8,8 +8,6 @@
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
 import { systemTimers, within } from "../../base/clock.ts";
 import { WeftError } from "../../base/errors.ts";
-import { INTERNET_MTU } from "../../net/internet-mtu.ts";
-import { isRoamingAddress } from "../../net/roaming-address.ts";
 import { secondPortNumber } from "../../net/second-port.ts";
 import { bracketed, isIpv6 } from "../../net/text.ts";
 import { innerLength, outerLength } from "../../net/tunnel-length.ts";
@@ -195,22 +193,27 @@ interface Load {
   readonly isMember: boolean;
 }
 
+/**
+ * Encrypted traffic tests its own path, and the daemon's diagnostics have the result. So encrypted overlays only keep the static peers that
+ * ignore those probes.
+ */
+function overlaysToProbe({ overlays, keyed }: Answers): Overlay[] {
+  const ignoring = new Set(keyed.flatMap(({ address, node, ignoresProbes }) => (node === "" && ignoresProbes ? address : [])));
+  return overlays.map((overlay) =>
+    overlay.encrypted ? { ...overlay, peers: overlay.peers.filter(({ address }) => ignoring.has(address)) } : overlay,
+  );
+}
+
 async function paths(answers: Answers, host: HostAccess): Promise<Finding[] | null> {
   const addresses = answers.info.underlay.map(({ address }) => address);
   const mtuBytes = await host.underlayMtu(addresses).catch(() => null);
   if (mtuBytes === null || !host.isRoot) return null; // the check of the underlay reports the first
+  const overlays = overlaysToProbe(answers);
   const [plain, encrypted] = [false, true].map((kind) =>
-    heaviest({ ...answers, overlays: answers.overlays.filter((overlay) => overlay.encrypted === kind) }, mtuBytes),
+    heaviest({ ...answers, overlays: overlays.filter((overlay) => overlay.encrypted === kind) }, mtuBytes),
   ) as [Map<string, Load>, Map<string, Load>];
-  const loads = heaviest(answers, mtuBytes);
+  const loads = heaviest({ ...answers, overlays }, mtuBytes);
   const peers = new Set(answers.peers.map(({ address }) => address).filter((address) => !isBehindNat(answers, address)));
-  // Overlays know the hosts of other private networks by placeholders.
-  const [far] = [...loads.values()].filter(({ address }) => isRoamingAddress(address)).sort((a, b) => b.bytes - a.bytes);
-  for (const { address } of far === undefined ? [] : answers.hosts.filter(({ isElsewhere }) => isElsewhere)) {
-    peers.add(address);
-    loads.set(address, { ...far!, address, bytes: Math.min(far!.bytes, INTERNET_MTU), isMember: true });
-    encrypted.set(address, loads.get(address)!);
-  }
   const found = [...peers].map(async (address, at) => {
     const kinds = at < UDP_PEERS ? [plain, encrypted].flatMap((kind) => kind.get(address) ?? []) : [];
     const ofUdp = within(systemTimers, UDP_MS, checkUdp(kinds, answers, host)).catch(() => null);
@@ -226,8 +229,8 @@ async function checkUdp(loads: readonly Load[], { hosts, keyed, sendLengths }: A
   const name = hosts.find((one) => one.address === address)?.name;
   const isRaw = keyed.some((peer) => peer.address === address && peer.espTransport === "raw");
   const ofUdp = loads.filter(({ overlay }) => !(overlay.encrypted && isRaw));
-  const limitOf = ({ bytes, overlay }: Load): Promise<number | null> => {
-    const toMember: SendLengths = async (lengths) => (await sendLengths?.(name!, overlay.encrypted, lengths)) ?? [];
+  const limitOf = ({ bytes }: Load): Promise<number | null> => {
+    const toMember: SendLengths = async (lengths) => (await sendLengths?.(name!, lengths)) ?? [];
     return udpLimit(address, bytes, name === undefined ? toClosedPort(host, address) : toMember);
   };
   // A static peer's closed port is the same for both kinds, and the peer answers only a few packets a second.
@@ -239,7 +242,7 @@ async function checkUdp(loads: readonly Load[], { hosts, keyed, sendLengths }: A
     if (limit >= load.bytes) return [];
     const { inner, remedy } = narrower(load, limit);
     const lost = `UDP packets of ${limit} bytes reach peer ${address}, but those of ${load.bytes}, which network ${load.overlay.name} sends, don't`;
-    const isTooSmall = load.overlay.enableIpv6 && inner < MTU_MIN_IPV6;
+    const isTooSmall = losesIpv6(load.overlay, inner);
     // The daemon measures the paths to the hosts of its cluster.
     if (load.isMember && !isTooSmall) return note(`${lost}, so Weft sends smaller ones`, WIDEN);
     return problem(
@@ -317,11 +320,14 @@ function unreachable(address: string, { error, reporter }: EchoOutcome): Finding
   return [problem(`peer ${address} can't be reached (${error}${by})`, remedy)];
 }
 
+/** Weft's own networks carry TCP, whose MSS is lowered to fit. */
+const losesIpv6 = ({ enableIpv6, isOwn }: Overlay, mtuBytes: number): boolean => enableIpv6 && !isOwn && mtuBytes < MTU_MIN_IPV6;
+
 /** The MTU with which the network fits the path, and how to set it. */
 function narrower({ address, overlay, isMember }: Load, mtuBytes: number): { inner: number; remedy: string } {
   const inner = innerLength(mtuBytes, { ipv6: isIpv6(address), encrypted: overlay.encrypted });
   const remedy = `recreate network ${overlay.name}${isMember ? "" : " on all its hosts"} with \`--opt com.docker.network.driver.mtu=${inner}\``;
-  return { inner, remedy };
+  return { inner, remedy: overlay.isOwn ? "raise the MTU on the path" : remedy };
 }
 
 /** `by`: what reports the MTU; null: nothing does, and longer packets disappear. `isLearned`: whether the engine learns it by itself. */
@@ -329,7 +335,7 @@ function narrow(load: Load, mtuBytes: number, by: string | null, isLearned: bool
   const { address, bytes, overlay, isMember } = load;
   const { inner, remedy } = narrower(load, mtuBytes);
   const path = `the path MTU to peer ${address} is ${mtuBytes} bytes, but network ${overlay.name} sends packets of up to ${bytes}`;
-  if (overlay.enableIpv6 && inner < MTU_MIN_IPV6)
+  if (losesIpv6(overlay, inner))
     return [
       problem(
         `${path}: large IPv6 packets are lost, because IPv6 needs an MTU of ${MTU_MIN_IPV6}`,

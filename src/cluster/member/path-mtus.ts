@@ -1,13 +1,15 @@
-// Measures the path MTU to other hosts with padded UDP packets, as RFC 8899 describes. The engine learns it from ICMP errors, but many
-// routers and firewalls send none. src/controller/upkeep/cluster/paths.ts gives the results to the engine.
+// Measures the path MTU of plain networks with padded UDP packets, as RFC 8899 describes. The engine learns it from ICMP errors, but many
+// routers and firewalls send none. src/controller/upkeep/cluster/paths.ts gives the results to the engine. Encrypted traffic tests its own
+// path (src/keys/paths/mtu-probes.ts).
 //
-// A host behind NAT can call a server, but not vice versa. So each probe also says what its sender has measured, and the other host assumes
-// the same for the way back.
+// Not every host can send probes. So each probe also says what its sender has measured, and the other host assumes the same for the way
+// back.
 
 import type { Clock, Timers } from "../../base/clock.ts";
 import { invalidArgument, notFound } from "../../base/errors.ts";
 import { ignore, type Job, job } from "../../base/jobs.ts";
 import { udpLimit } from "../../net/udp-limit.ts";
+import { needsEspProbes } from "../../previous-release/esp-probes.ts";
 import { linkMtu } from "../link-mtu.ts";
 import { managerAt } from "../manager-place.ts";
 import type { NodeId, NodeRow } from "../rows.ts";
@@ -88,17 +90,22 @@ export class PathMtus {
     if (this.#options.mayBeClone()) return;
     const nowMs = this.#options.clock.monotonicMs();
     const isRoutineDue = nowMs >= this.#routineAtMs;
-    const isDue = ({ id }: NodeRow): boolean => isRoutineDue || !this.#testedAtMs.has(id);
+    const isDue = (node: NodeRow): boolean => (isRoutineDue || !this.#testedAtMs.has(node.id)) && this.#kindsWith(node).length > 0;
     const [node] = hostsToTest(this.#options, isDue, (id) => this.#testedAtMs.get(id));
     if (node === undefined) return;
     this.#routineAtMs = nowMs + ROUTINE_MS;
     this.#testedAtMs.set(node.id, nowMs);
-    const { plain = false, encrypted = false } = needsOf(this.#options, node) ?? {};
-    const kinds = [...(plain ? [false] : []), ...(encrypted ? [true] : [])];
+    const kinds = this.#kindsWith(node);
     const found = (await Promise.all(kinds.map((isEncrypted) => this.#measure(node, isEncrypted)))).filter((bytes) => bytes !== null);
     if (found.length === 0) return;
     // One more probe brings the news to the other host.
     if (this.#store(this.#measured, node.id, Math.min(...found))) await this.#send(node, kinds[0]!, [LENGTHS.least]);
+  }
+
+  /** Returns the ports to probe: true for ESP's, and false for VXLAN's. */
+  #kindsWith(node: NodeRow): boolean[] {
+    const { plain = false, encrypted = false } = needsOf(this.#options, node) ?? {};
+    return [...(plain ? [false] : []), ...(encrypted && needsEspProbes(node) ? [true] : [])];
   }
 
   /** Returns null if nothing has arrived, which says nothing about the MTU. */

@@ -2,7 +2,7 @@
 // the engine's security policy for it: everything sent to the peer uses that association.
 import * as abi from "../../../wasm/shared/abi.ts";
 import { SAD, SPD } from "../../../wasm/shared/layout.ts";
-import { SA_MAX } from "../../../wasm/shared/limits.ts";
+import { MTU_MAX, MTU_MIN, SA_MAX } from "../../../wasm/shared/limits.ts";
 import { SPI_MIN } from "../../../wasm/shared/protocol.ts";
 import { addressInUse, invalidArgument } from "../../base/errors.ts";
 import { isIpv6 } from "../../net/text.ts";
@@ -44,6 +44,8 @@ export interface AssociationDeclaration {
    * Outbound: the address that ESP is sent to, if it isn't the peer's own. It may be of the other family, unless `innerChecksum` is set.
    */
   readonly remote?: string;
+  /** Outbound: the longest inner packet that its path carries. It replaces the limit of the peer's link. Absent: that limit applies. */
+  readonly mtuBytes?: number;
   /** The UDP header inside ESP gets a checksum, which kernels require over IPv6. */
   readonly innerChecksum: boolean;
   /** The peer certainly runs Weft, so the two may leave checksums of inner frames unfinished (wasm/esp/marks). */
@@ -75,8 +77,11 @@ export interface AssociationCalls {
   saSet(sa: number, spi: number, flagsAndIcv: number, peer: number, udp: number, firstLow: number, firstHigh: number): number;
   /** Packets for its peer are dropped as esp-no-sa until `spdSet` names another association. */
   saDelete(sa: number): void;
-  /** From the next batch on, `sa` protects everything sent to `vtep`. The address at ARGUMENTS is the VTEP's own or a NAT's. */
-  spdSet(vtep: number, sa: number): number;
+  /**
+   * From the next batch on, `sa` protects everything sent to `vtep`. The address at ARGUMENTS is the VTEP's own or a NAT's. `mtuBytes`: as
+   * declared, or 0.
+   */
+  spdSet(vtep: number, sa: number, mtuBytes: number): number;
   spdDelete(vtep: number): void;
 }
 
@@ -111,14 +116,16 @@ const policyTable: EngineTable<AssociationCalls> = {
   setCode: SPD_SET,
   deleteCode: SPD_DELETE,
   keyWords: 1,
-  set: (engine, a, b) => engine.spdSet(a, b),
+  set: (engine, a, b, c) => engine.spdSet(a, b, c),
   delete: (engine, a) => engine.spdDelete(a),
   readBack: {
     regions: [{ start: SPD, entryBytes: abi.SPD_ENTRY_LENGTH, indexes: HOST_INDEXES }, ASSOCIATION_REGION],
     rowsAt(policies, at, vtep, associations) {
       const association = policies.getUint16(at + abi.SPD_SA, true);
       if (association === 0) return [];
-      return [addressRow(SPD_SET, [vtep, association], readAddress(associations, association * abi.SA_LENGTH + abi.SA_REMOTE))];
+      const start = association * abi.SA_LENGTH;
+      const mtuBytes = associations.getUint16(start + abi.SA_MTU, true);
+      return [addressRow(SPD_SET, [vtep, association, mtuBytes], readAddress(associations, start + abi.SA_REMOTE))];
     },
   },
 };
@@ -137,6 +144,7 @@ export const associations: Table<"associations", AssociationDeclaration, Associa
       );
     checkRange(spi, SPI_MIN, SPI_MAX, "SPI");
     if (udpPort !== null) checkRange(udpPort, 1, 65535, "UDP port");
+    if (association.mtuBytes !== undefined) checkRange(association.mtuBytes, MTU_MIN, MTU_MAX, "MTU");
     const sequenceMax = esn ? Number.MAX_SAFE_INTEGER : SPI_MAX;
     checkRange(association.packetLimit, 1, sequenceMax, "limit of packets");
     checkRange(association.firstSequence, 0, sequenceMax, "first sequence number");
@@ -165,10 +173,10 @@ export const associations: Table<"associations", AssociationDeclaration, Associa
     },
   ],
   rows(association, context) {
-    const { id, peer, remote = peer, current } = association;
+    const { id, peer, remote = peer, current, mtuBytes = 0 } = association;
     const row = associationRow(association, context);
     if (!current) return [row];
-    const policy = [context.index(HOST_INDEXES, peer), context.index(ASSOCIATION_INDEXES, id)];
+    const policy = [context.index(HOST_INDEXES, peer), context.index(ASSOCIATION_INDEXES, id), mtuBytes];
     return [row, addressRow(SPD_SET, policy, addressWords(remote))];
   },
   engineTables: [saTable, policyTable],

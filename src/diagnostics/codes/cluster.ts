@@ -23,6 +23,8 @@ export const CLUSTER = {
   "no-encrypted-path": ["error", "node", "Encrypted traffic reaches a host neither directly nor through a relay."],
   "traffic-relayed": ["note", "node", "Encrypted traffic with a host passes through a relay."],
   "traffic-over-tcp": ["note", "node", "Encrypted traffic or failure detection with a host uses the TCP fallback."],
+  "path-narrow": ["note", "host", "A path loses large packets, so encrypted traffic uses smaller ones."],
+  "path-too-narrow": ["error", "host", "A path leaves less than IPv6 needs, and the pair of hosts can't use TCP instead."],
   "keys-missing": ["error", "host", "Encrypted networks don't reach a peer, because it has no valid keys or this host has no cipher."],
   "keys-await-upgrade": ["warning", "host", "A static peer with an old key file makes no handshake, probably because it isn't upgraded."],
   "keys-equal-ids": ["warning", "host", "A static peer has the same id as this host, so the two can't make a handshake."],

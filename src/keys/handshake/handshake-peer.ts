@@ -79,6 +79,7 @@ export class HandshakePeer implements Peer {
   #initiatedMs = 0;
   /** When ESP takes the search's new path even without new keys. */
   #moveMs: number | null = null;
+  #declaredMtuBytes: number | null = null;
 
   constructor(host: HandshakeHost, address: string, vxlanPort: number, secret: SeedSecret, isOfCluster: boolean) {
     this.address = address;
@@ -138,6 +139,7 @@ export class HandshakePeer implements Peer {
         search.comesBy(relay);
         if (!this.isStale) await this.#seek();
       },
+      widen: () => this.#route.mtus.widen(this.#nowMs()),
     };
   }
 
@@ -222,8 +224,10 @@ export class HandshakePeer implements Peer {
     const build = (keys: SessionKeys, direction: "in" | "out"): AssociationDeclaration =>
       this.#built.ensure(associationId(this.address, direction, keys), () => takeAssociation(keys, direction, terms));
     const inbound = accepted.map((keys) => build(keys, "in"));
+    const { mtuBytes } = this.#route.mtus;
+    this.#declaredMtuBytes = mtuBytes;
     if (current === null || isNowhere(remote)) return inbound;
-    const outbound = build(current, "out");
+    const outbound = { ...build(current, "out"), ...(mtuBytes !== null && { mtuBytes }) };
     // The destination isn't protected by the association, and may change while it is in use.
     return [...inbound, isUdp ? { ...outbound, udpPort: remote.port, remote: remote.address } : outbound];
   }
@@ -381,6 +385,7 @@ export class HandshakePeer implements Peer {
     else if (this.#probes.takeNewSpi(nowMs)) await this.#changeSpi();
     if (this.#needsKeys(nowMs)) session.initiate(nowMs);
     await this.#followPublic();
+    if (session.current !== null) await this.#go(this.#route.mtus.tick(nowMs));
     await this.#seek();
     await this.#repeatInitiation(nowMs);
     if (this.isStale) return;
@@ -426,6 +431,7 @@ export class HandshakePeer implements Peer {
   /** Takes the path that the search has chosen, then sends what it wants to tell. */
   async #go(outgoing: readonly Outgoing[]): Promise<void> {
     await this.#followSearch();
+    if (this.#route.mtus.mtuBytes !== this.#declaredMtuBytes) await this.#declare();
     for (const one of outgoing) {
       if (this.isStale) return;
       await this.#route.tell(one, this.#session!.spi);

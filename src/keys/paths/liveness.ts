@@ -14,7 +14,7 @@ import type { PeerTraffic } from "../key-service.ts";
 /** The longest time between two readings of the associations' counters. */
 export const READING_INTERVAL_MS = 10_000;
 
-type Figures = Pick<AssociationEntry, "id" | "peer" | "direction" | "sequence" | "packets" | "bytes">;
+type Figures = Pick<AssociationEntry, "id" | "peer" | "direction" | "sequence" | "packets" | "bytes" | "longestIpv6Bytes">;
 
 /** The result of the last readings of a peer. */
 export interface Talk {
@@ -25,13 +25,20 @@ export interface Talk {
    * own just as often.
    */
   readonly unheard: number;
+  /** The mean length of the networks' packets that arrived in the latest interval. */
+  readonly arrivingBytes: number;
+  /** The longest IPv6 packet that networks had for the peer since the start. */
+  readonly longestIpv6Bytes: number;
 }
 
 /** After this many readings without an answer, the peer gets a ping, and after the second number it counts as silent. */
 export const UNHEARD_DOUBTFUL = 1;
 export const UNHEARD_MAX = 3;
 
-const QUIET: Talk = { isBusy: false, unheard: 0 };
+const QUIET: Talk = { isBusy: false, unheard: 0, arrivingBytes: 0, longestIpv6Bytes: 0 };
+
+/** Associations count the headers of VXLAN and Ethernet as part of each packet. */
+const COUNTED_HEADER_BYTES = 8 + 14;
 
 const SILENT: PeerTraffic = { heardAt: null, sentSince: 0 };
 
@@ -55,19 +62,26 @@ export class TrafficLog {
   read(entries: readonly Figures[], nowIso: string): void {
     const before = this.#counted;
     this.#counted = new Map(entries.map(({ id, sequence, packets, bytes }) => [id, { sequence, packets, bytes }]));
-    const grown = new Map<string, { in: number; out: number; sealed: number; bytes: number }>();
-    for (const { id, peer, direction, sequence, packets, bytes } of entries) {
-      const sum = grown.getOrInsert(peer, { in: 0, out: 0, sealed: 0, bytes: 0 });
+    const grown = new Map<string, { in: number; out: number; sealed: number; bytes: number; inBytes: number; ipv6Bytes: number }>();
+    for (const { id, peer, direction, sequence, packets, bytes, longestIpv6Bytes } of entries) {
+      const sum = grown.getOrInsert(peer, { in: 0, out: 0, sealed: 0, bytes: 0, inBytes: 0, ipv6Bytes: 0 });
       const last = before.get(id);
       sum[direction] += grownBy(packets, last?.packets);
       if (direction === "out") sum.sealed += grownBy(sequence, last?.sequence); // including dummies
       sum.bytes += grownBy(bytes, last?.bytes); // of networks only: dummies have none
+      if (direction === "in") sum.inBytes += grownBy(bytes, last?.bytes);
+      sum.ipv6Bytes = Math.max(sum.ipv6Bytes, longestIpv6Bytes);
     }
     for (const [peer, sum] of grown) {
-      const { heardAt, sentSince, unheard } = this.#peers.get(peer) ?? { ...SILENT, ...QUIET };
-      const isBusy = sum.bytes > 0;
-      if (sum.in > 0) this.#peers.set(peer, { heardAt: nowIso, sentSince: 0, isBusy, unheard: 0 });
-      else this.#peers.set(peer, { heardAt, sentSince: sentSince + sum.out, isBusy, unheard: unheard + silenceOf(sum) });
+      const { heardAt, sentSince, unheard, longestIpv6Bytes } = this.#peers.get(peer) ?? { ...SILENT, ...QUIET };
+      const talk = {
+        // A packet that the engine drops for its length has no bytes here.
+        isBusy: sum.bytes > 0 || sum.ipv6Bytes > longestIpv6Bytes,
+        arrivingBytes: Math.max(0, Math.floor(sum.inBytes / Math.max(1, sum.in)) - COUNTED_HEADER_BYTES),
+        longestIpv6Bytes: Math.max(longestIpv6Bytes, sum.ipv6Bytes),
+      };
+      if (sum.in > 0) this.#peers.set(peer, { ...talk, heardAt: nowIso, sentSince: 0, unheard: 0 });
+      else this.#peers.set(peer, { ...talk, heardAt, sentSince: sentSince + sum.out, unheard: unheard + silenceOf(sum) });
     }
   }
 

@@ -1,5 +1,5 @@
 // What the search for paths needs from the rest of the key service. It knows nothing of keys, except for the SPI that relays need.
-import type { DatapathLog, DatapathService } from "../../datapath/datapath-api.ts";
+import type { DatapathLog, DatapathService, DeclaredMtus } from "../../datapath/datapath-api.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { PeerAbility } from "../key-service.ts";
 import type { Talk } from "./liveness.ts";
@@ -35,6 +35,9 @@ export interface PathHost {
   relaying(from: { readonly address: string; readonly id: string }, note: Note, seen: SocketAddress): Promise<void>;
   /** Gets or keeps a TCP stream to the host with this number. */
   needStream(member: number): void;
+  declaredMtus(address: string): DeclaredMtus;
+  /** A path through this relay is too narrow. */
+  widen(relay: string): void;
   /** The kind of path to the peer has changed. */
   changed(): void;
 }
@@ -59,4 +62,6 @@ export interface PathSeeker {
   greet(): Promise<void>;
   /** The peer sends through this relay. */
   comesBy(relay: string): Promise<void>;
+  /** The peer relays a path that is too narrow. */
+  widen(): void;
 }

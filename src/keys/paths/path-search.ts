@@ -2,7 +2,7 @@
 //
 //   follows   one of the two hosts can reach the other. ESP goes to where the peer's newest datagram came from (liveness.ts)
 //   searches  neither can reach the other, the peer is silent, or it sends through a relay. paths.ts decides
-//   on TCP    UDP doesn't answer, but a stream does. That comes before relays. tcp-path.ts decides
+//   on TCP    UDP doesn't answer or is too narrow, but a stream answers. That comes before relays. tcp-path.ts decides
 //
 // If one of the two can reach the other, the search ends when the peer answers directly.
 import { hash } from "node:crypto";
@@ -52,6 +52,8 @@ export class PathSearch {
   #own = "";
   /** The peer's public places that the search knows. */
   #places = "";
+  /** Whether the direct path by UDP is too narrow (mtu-probes.ts). */
+  isUdpNarrow = false;
 
   constructor(host: Pick<RouteHost, "directory" | "random">, peer: PathSearch["peer"], home: SocketAddress) {
     this.#host = host;
@@ -109,6 +111,7 @@ export class PathSearch {
   }
 
   #whyRelayed(paths: Paths): string {
+    if (this.isUdpNarrow) return "the direct path is too narrow";
     if (!paths.hasSearched) return "there was no traffic yet, so Weft hasn't looked for a direct path";
     if (this.#host.directory.ownPlaces().shifts) return "the NAT in front of this host uses a different port for each destination";
     if (paths.peerShifts) return "the NAT in front of that host uses a different port for each destination";
@@ -142,10 +145,15 @@ export class PathSearch {
     this.#isOnStream = isSameRemote(session.remote, stream);
     const isUnanswered = session.isHeard ? unheard >= UNHEARD_DOUBTFUL : session.ageMs >= TCP_PATIENCE_MS;
     const isInDoubt =
-      directory.takeUnanswered(this.peer.address) || isUnanswered || this.isByRelay || (this.#isOnStream && !this.#tcp?.udpPlace);
+      directory.takeUnanswered(this.peer.address) ||
+      isUnanswered ||
+      this.isUdpNarrow ||
+      this.isByRelay ||
+      (this.#isOnStream && !this.#tcp?.udpPlace);
     if (!isInDoubt && !isStreamHeard && this.#tcp?.isOver !== false) return [];
     this.#tcp ??= new TcpPath(stream, this.#host.random().readUInt32BE());
     const tcp = this.#tcp;
+    tcp.isUdpNarrow = this.isUdpNarrow;
     const current = this.isOfRelay(session.remote) ? [] : [session.remote];
     for (const place of [...current, ...(this.#source ? [this.#source] : []), ...places, this.#home]) tcp.heardOf(place);
     if (isStreamHeard) tcp.heardOnStream(nowMs);
@@ -184,7 +192,8 @@ export class PathSearch {
     const text = JSON.stringify(own);
     if (this.#own !== text) paths.searchAgain();
     this.#own = text;
-    return paths.tick(nowMs, { isBusy, isApart: ability.apart }, [...(ability.places ?? []), ...ability.nearby.map(homeOf)], own);
+    const pair = { isBusy, isApart: ability.apart, prefersRelay: this.isUdpNarrow && ability.streamMember === undefined };
+    return paths.tick(nowMs, pair, [...(ability.places ?? []), ...ability.nearby.map(homeOf)], own);
   }
 
   /** Each pair has its own order, which both ends compute, so that pairs are distributed among the relays. */

@@ -28,6 +28,8 @@ export interface Pair {
   readonly isBusy: boolean;
   /** Neither host can simply connect to the other. */
   readonly isApart: boolean;
+  /** Their direct path is too narrow, and they can't have a stream. */
+  readonly prefersRelay?: boolean;
 }
 
 /** What this host knows about its own places. */
@@ -39,7 +41,8 @@ export interface OwnSocketAddresses {
 
 /** A note to the peer on a certain path, or the request to a relay to pass on what this host sends to the peer. */
 export type Outgoing =
-  { readonly to: "peer"; readonly place: SocketAddress; readonly note: Note } | { readonly to: "relay"; readonly relay: string };
+  | { readonly to: "peer"; readonly place: SocketAddress; readonly note: Note; readonly paddedBytes?: number }
+  | { readonly to: "relay"; readonly relay: string };
 
 /** How recent the traffic with the peer is, and how often its path is then tested. */
 const BUSY = { withinMs: 10_000, everyMs: 1000 };
@@ -166,6 +169,7 @@ export class Paths {
    * direct path is looked for.
    */
   #isResting = false;
+  #prefersRelay = false;
   /** Ticks without a path: each asks one more relay. */
   #ticksWithout = 0;
   #rounds = 0;
@@ -206,6 +210,11 @@ export class Paths {
     this.#relays = [...kept, ...others.map(({ address, place }) => before.get(address) ?? new Candidate(address, place))];
     for (const one of this.#relays) one.place = relays.find(({ address }) => address === one.relay)!.place;
     if (this.#current !== null && this.#current.relay !== null && !this.#relays.includes(this.#current)) this.#leave();
+    // While a relay moves between TCP and UDP, its datagrams come from a place that looks like the peer's own.
+    for (const relay of this.#relays) {
+      if (this.#current === this.#direct.get(keyOf(relay.place))) this.#take(relay);
+      this.#direct.delete(keyOf(relay.place));
+    }
   }
 
   /** The peer sends through this relay, so both can reach it. */
@@ -217,10 +226,17 @@ export class Paths {
   }
 
   /** Call this once a second. */
-  tick(nowMs: number, { isBusy, isApart }: Pair, nearby: readonly SocketAddress[], own: OwnSocketAddresses): Outgoing[] {
+  tick(
+    nowMs: number,
+    { isBusy, isApart, prefersRelay = false }: Pair,
+    nearby: readonly SocketAddress[],
+    own: OwnSocketAddresses,
+  ): Outgoing[] {
     if (isBusy) this.#busyMs = nowMs;
     const quietMs = nowMs - this.#busyMs;
     this.#isResting = isApart && quietMs >= RECENT.withinMs;
+    if (this.#prefersRelay && !prefersRelay) this.#rounds = ROUNDS;
+    this.#prefersRelay = prefersRelay;
     this.#judge(nowMs);
     const told = this.#askRelays(nowMs, quietMs);
     if (this.#current?.isDue(nowMs, this.#pingEveryMs(this.#current, nowMs, quietMs))) {
@@ -244,7 +260,7 @@ export class Paths {
     return one.ping(this.#number, nowMs);
   }
 
-  /** Abandons a path whose pings aren't answered, and a direct path that a NAT will forget because nothing is sent. */
+  /** Abandons a path whose pings aren't answered, and a direct path that is too narrow, or that a NAT will forget because it is idle. */
   #judge(nowMs: number): void {
     const current = this.#current;
     if (current === null) return;
@@ -256,7 +272,7 @@ export class Paths {
       if (next !== undefined) this.#take(next);
       else if (current.relay === null) this.#leave();
       else this.#isLost = true; // no other path is better
-    } else if (current.relay === null && this.#isResting) {
+    } else if (current.relay === null && (this.#isResting || this.#prefersRelay)) {
       const relay = this.#relays.find(({ isOpen }) => isOpen);
       if (relay === undefined) return;
       // Otherwise an answer still in flight would select it again.
@@ -393,10 +409,10 @@ export class Paths {
   answered(number: number, nowMs: number, mayChange = true): void {
     for (const one of this.#direct.values()) {
       if (!one.takeAnswer(number, nowMs)) continue;
-      const isEnough = this.#isUrgent || (mayChange && !this.#isResting && one.answered >= PROVED);
+      const isEnough = this.#isUrgent || (mayChange && !this.#isResting && !this.#prefersRelay && one.answered >= PROVED);
       if (this.#current?.relay !== null && isEnough) this.#take(one);
       else if (one === this.#current) this.#hasMoved = false;
-      else if (!this.#isResting) this.#rounds = Math.max(this.#rounds, 1);
+      else if (!this.#isResting && !this.#prefersRelay) this.#rounds = Math.max(this.#rounds, 1);
       return;
     }
     const relay = this.#relays.find((one) => one.takeAnswer(number, nowMs));

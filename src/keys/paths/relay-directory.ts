@@ -1,6 +1,7 @@
 // What all searches for paths share: which peers are relays, and at which address others see this host. It passes notes between hosts and
 // relays on to the peer that they are about, or to relaying.ts if this host is the relay.
 
+import type { DeclaredMtus } from "../../datapath/datapath-api.ts";
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { isStreamAddress } from "../../net/stream-address.ts";
 import type { PeerAbility } from "../key-service.ts";
@@ -26,6 +27,7 @@ export interface RelayDirectoryOptions {
   readonly peers: () => Iterable<PathPeer>;
   readonly monotonicMs: () => number;
   readonly needStream: (member: number) => void;
+  readonly declaredMtus: (address: string) => DeclaredMtus;
   readonly tell: (address: string, note: Note) => Promise<void>;
 }
 
@@ -99,6 +101,14 @@ export class RelayDirectory implements PathHost {
 
   needStream(member: number): void {
     this.#options.needStream(member);
+  }
+
+  declaredMtus(address: string): DeclaredMtus {
+    return this.#options.declaredMtus(address);
+  }
+
+  widen(relay: string): void {
+    this.#options.peer(relay)?.seeker?.widen();
   }
 
   changed(): void {

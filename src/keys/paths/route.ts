@@ -2,6 +2,7 @@
 import type { SocketAddress } from "../../net/socket-address.ts";
 import type { KeyedPeer, PeerPath, SeedSecret } from "../key-service.ts";
 import { followed, homeOf, isNowhere, isSameRemote, ProbeSchedule, UNHEARD_DOUBTFUL, UNHEARD_MAX } from "./liveness.ts";
+import { MtuProbes } from "./mtu-probes.ts";
 import { encodeNote, isHostId, type Note } from "./notes.ts";
 import type { RouteHost } from "./path-host.ts";
 import { PathSearch } from "./path-search.ts";
@@ -16,6 +17,7 @@ export class Route {
   readonly roams: boolean;
   /** Null: the peer has no id, or ESP isn't sent over UDP. */
   readonly search: PathSearch | null;
+  readonly mtus: MtuProbes;
   readonly #host: RouteHost;
   readonly #address: string;
   readonly #localId: string | null;
@@ -35,6 +37,7 @@ export class Route {
     this.isUdp = transport === "udp";
     this.roams = this.isUdp && id !== null;
     this.search = this.isUdp && isHostId(self) && isHostId(id) ? new PathSearch(host, { address, id, self }, this.home) : null;
+    this.mtus = new MtuProbes(host, address, this);
   }
 
   get remote(): SocketAddress {
@@ -48,14 +51,16 @@ export class Route {
     this.#remote = remote;
   }
 
-  get view(): Pick<KeyedPeer, "remote" | "path" | "localId" | "peerId"> {
+  get view(): Pick<KeyedPeer, "remote" | "path" | "mtu" | "localId" | "peerId"> {
     const isKnown = !isNowhere(this.#remote);
+    const mtu = this.mtus.result;
     const unsearched: PeerPath = isKnown
       ? { kind: "direct", roundTripMs: null }
       : { kind: "none", reason: "it hasn't contacted this host yet", shut: "there" };
     return {
       remote: this.isUdp && isKnown ? this.#remote : null,
       path: this.search?.path ?? unsearched,
+      ...(mtu !== null && { mtu }),
       localId: this.#localId,
       peerId: this.#peerId,
     };
@@ -93,8 +98,9 @@ export class Route {
     await this.#host.datapath.tell(this.#address, encodeNote({ kind: "ping", number: 0 }));
   }
 
-  /** Takes the peer's note, and returns what to send. Without a search, only a ping has an effect. `mayChange`: as for Paths. */
+  /** Takes the peer's note, and returns what to send. Without a search, only pings and probes count. `mayChange`: as for Paths. */
   async told(note: Note, source: SocketAddress, nowMs: number, mayChange: boolean): Promise<readonly Outgoing[]> {
+    if (note.kind === "probe" || note.kind === "probed") return this.mtus.told(note, source, nowMs);
     if (this.search !== null) return await this.search.told(note, source, nowMs, mayChange);
     return note.kind === "ping" ? [{ to: "peer", place: source, note: { kind: "answer", number: note.number, seen: source } }] : [];
   }
@@ -123,7 +129,8 @@ export class Route {
   /** Sends what the search wants to tell the peer or a relay. `sessionSpi`: as relays know this host's datagrams to the peer. */
   async tell(outgoing: Outgoing, sessionSpi: number): Promise<void> {
     const { datapath, directory } = this.#host;
-    if (outgoing.to === "peer") await datapath.tell(this.#address, encodeNote(outgoing.note), this.isUdp ? outgoing.place : undefined);
+    if (outgoing.to === "peer")
+      await datapath.tell(this.#address, encodeNote(outgoing.note, outgoing.paddedBytes), this.isUdp ? outgoing.place : undefined);
     else await directory.tell(outgoing.relay, { kind: "register", spi: sessionSpi, host: this.search!.peer.id });
   }
 

@@ -6,6 +6,9 @@
 //
 // A ping needs both directions, so both hosts come to the same result, even if only one direction is blocked. Each time that UDP fails
 // soon after its return, it has to answer twice as many pings. So a lossy path ends up on TCP, and doesn't flap.
+//
+// While UDP is too narrow (mtu-probes.ts), its answers end neither the test nor the use of TCP. They only say where ESP goes if the
+// stream fails.
 import type { SocketAddress } from "../../net/socket-address.ts";
 import { isStreamAddress, type TcpCause } from "../../net/stream-address.ts";
 import { isNowhere, isSameRemote } from "./liveness.ts";
@@ -62,6 +65,7 @@ export class TcpPath {
   #returnedMs = Number.NEGATIVE_INFINITY;
   /** Where UDP has answered, which has ended the last test or the use of TCP. */
   udpPlace: SocketAddress | null = null;
+  isUdpNarrow = false;
 
   /** `number`: of the first ping, so answers from before a restart don't count. */
   constructor(stream: SocketAddress, number: number) {
@@ -81,12 +85,13 @@ export class TcpPath {
   /** Why ESP uses the stream. The last round may still get its answer, so it doesn't count as lost. */
   get cause(): TcpCause {
     if (this.#rounds - this.#udpHeardRound > LOST_ROUNDS) return "blocked";
+    if (this.isUdpNarrow) return "narrow";
     return this.#udpHeardRound === 0 ? "untested" : "recovering";
   }
 
   /** Whether the next round needs the stream. */
   needsStream({ isHeard }: Round): boolean {
-    return this.#state === "tcp" || (this.#state === "testing" && (this.#rounds >= this.#udpOnlyRounds || !isHeard));
+    return this.#state === "tcp" || (this.#state === "testing" && (this.#rounds >= this.#udpOnlyRounds || !isHeard || this.isUdpNarrow));
   }
 
   /** Starts a test, unless one is running or TCP is in use. */
@@ -138,7 +143,7 @@ export class TcpPath {
     if (this.#rounds === 0) this.#isAtStart = !round.isHeard;
     this.#judge(nowMs);
     const isReturning = this.#udp.some(({ streak, answeredRound }) => streak > 0 && answeredRound === this.#rounds);
-    const isUndecided = isReturning || (this.#state === "tcp" && this.#stream.unanswered(nowMs) > 0);
+    const isUndecided = (isReturning && !this.isUdpNarrow) || (this.#state === "tcp" && this.#stream.unanswered(nowMs) > 0);
     if (!isUndecided && nowMs - this.#activeMs >= QUIET_MS && nowMs - this.#roundMs < QUIET_MS) return [];
     const pings = this.#pingUdp();
     if (this.needsStream(round)) pings.push(this.#stream.ping(this.#nextNumber(), nowMs));
@@ -149,7 +154,7 @@ export class TcpPath {
 
   #pingUdp(): Outgoing[] {
     const round = this.#rounds + 1;
-    const count = this.#state === "testing" && round > 1 ? BURST : 1;
+    const count = this.#state === "testing" && round > 1 && !this.isUdpNarrow ? BURST : 1;
     const pings = this.#udp.flatMap((target) => Array.from({ length: count }, () => ({ number: this.#nextNumber(), round, target })));
     this.#udpPings = [...this.#udpPings.filter((ping) => ping.round > round - ROUNDS_KEPT), ...pings];
     return pings.map(({ number, target }) => ({ to: "peer", place: target.place, note: { kind: "ping", number } }));
@@ -168,7 +173,7 @@ export class TcpPath {
       this.test(nowMs);
     } else if (
       this.#stream.answered > 0 &&
-      this.#rounds >= (this.#isAtStart || this.#udp.length === 0 ? LOST_ROUNDS_AT_START : LOST_ROUNDS)
+      this.#rounds >= (this.#isAtStart || this.#udp.length === 0 || this.isUdpNarrow ? LOST_ROUNDS_AT_START : LOST_ROUNDS)
     ) {
       const isRelapse = nowMs - this.#returnedMs < RECOVERED_MS;
       this.#proofPings = isRelapse ? Math.min(2 * this.#proofPings, PROOF.mostPings) : PROOF.firstPings;
@@ -185,6 +190,10 @@ export class TcpPath {
     target.streak = round === target.answeredRound + 1 ? target.streak + 1 : 1;
     target.answeredRound = round;
     this.#udpHeardRound = Math.max(this.#udpHeardRound, round);
+    if (this.isUdpNarrow) {
+      this.udpPlace = target.place;
+      return;
+    }
     if (this.#state === "tcp" && target.streak < this.#proofPings) return;
     if (this.#state === "tcp") this.#returnedMs = nowMs;
     this.#state = "over";

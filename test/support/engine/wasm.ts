@@ -277,7 +277,7 @@ export class Engine {
     if ((flags & abi.SA_FLAG_OUTBOUND) === 0) return;
     const own = VTEPS + vtep * abi.VTEP_LENGTH + abi.VTEP_ADDRESS;
     this.argument(options.remote === undefined ? this.bytes.slice(own, own + 16) : mappedAddress(options.remote));
-    done(this.exports.spdSet(vtep, sa));
+    done(this.exports.spdSet(vtep, sa, 0));
   }
 
   /** Relays datagrams with this SPI from one VTEP to another. Returns 0, or the engine's reason for refusing. */

@@ -9,6 +9,7 @@ import type {
   PeerPath,
   PeerSecret,
   PeerTraffic,
+  ProbedMtu,
   RelayedPair,
 } from "../../../src/keys/key-service.ts";
 
@@ -42,6 +43,8 @@ export class MemoryKeys implements KeyService {
   /** What this host relays. */
   pairs: readonly RelayedPair[] = [];
   readonly #inputs = new KeyedInputs<string>();
+  /** What probes have found, by the peer's address. */
+  readonly mtus = new Map<string, ProbedMtu>();
   readonly #paths = new Map<string, PeerPath>();
   readonly #listeners: (() => void)[] = [];
 
@@ -89,6 +92,7 @@ export class MemoryKeys implements KeyService {
         ...this.traffic,
         remote: transport === "raw" ? null : (this.remote ?? { address, port: 4500 }),
         path: this.#paths.get(address) ?? { kind: "direct", roundTripMs: null },
+        ...(this.mtus.has(address) && { mtu: this.mtus.get(address)! }),
       };
     });
   }

@@ -165,6 +165,8 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "owner-down": "Start that host, or [move the data](data-owners.md#moving-data) from a backup.",
   "parent-down": "Bring the interface up, or check its cable.",
   "parent-empty": "Recreate it with the LAN's interface as `parent`.",
+  "path-narrow": "For full speed, raise the [MTU](mtu.md#narrower-links-and-paths) on the path.",
+  "path-too-narrow": "Raise the [MTU](mtu.md#ipv6) on the path, or use IPv4.",
   "policy-orphaned": "Write the policy again for the service's new name, or remove it.",
   "policy-refuses-run": "Allow `shop/web` instead.",
   "port-hides-program": "Give one of them another port.",

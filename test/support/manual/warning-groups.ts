@@ -33,7 +33,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Projects and their data": ["copies-", "data-", "owner-", "project-", "sandbox-left-out", "second-copy"],
   Services: ["deploy-", "member-", "service-"],
   Sleep: ["sleep-", "wake-"],
-  "Encryption and paths between hosts": ["encryption-", "keys-", "network-unencrypted", "no-encrypted-", "traffic-"],
+  "Encryption and paths between hosts": ["encryption-", "keys-", "network-unencrypted", "no-encrypted-", "path-", "traffic-"],
   "Networks and DNS": ["bridge-", "dns-", "host-without-address", "interface-", "name-", "network-", "route-", "subnet-", "vxlan-"],
   "The LAN": ["discovery-", "lan-", "lease-", "macvlan-", "parent-"],
   Clusters: ["ca-", "cluster-", "endpoints-", "etcd-", "host-", "machine-", "manager-", "membership-", "theft-", "upgrade-"],

@@ -14,14 +14,26 @@ import type { RelaySettings } from "../../../src/keys/paths/relay-directory.ts";
 import { Keys } from "../../../src/keys/service.ts";
 import type { SocketAddress } from "../../../src/net/socket-address.ts";
 import { isStreamAddress, streamAddress } from "../../../src/net/stream-address.ts";
+import { VXLAN_BYTES } from "../../../src/net/tunnel-length.ts";
 import { clusterPeerKey } from "../../../src/store/keys.ts";
 import type { CommitResult, Entry, Json, Transaction } from "../../../src/store/store.ts";
+import { NOTE_BYTES_MAX } from "../../../wasm/shared/limits.ts";
 import { MemoryStore } from "../fakes/memory-store.ts";
 import type { Random } from "../random.ts";
 import type { SimRouter } from "./sim-router.ts";
 import { SimStreams } from "./sim-streams.ts";
 
 const ESP_PORT = 4500;
+/** What associations count for a packet besides itself: the headers of VXLAN and Ethernet. */
+const COUNTED_HEADER_BYTES = 22;
+
+/** A packet of a network. */
+export interface SimPacket {
+  readonly bytes: number;
+  readonly isIpv6?: boolean;
+}
+
+const SHORT_PACKET: SimPacket = { bytes: 78 };
 
 export interface Sent {
   readonly from: string;
@@ -34,6 +46,8 @@ export interface Sent {
   readonly payload: string | null;
   /** The text in a dummy. */
   readonly text?: Uint8Array;
+  /** The length of the network's packet that it carries, or that would make it as long. Absent: it is a message of a handshake. */
+  readonly packetBytes?: number;
   /** Absent: a test has made it. */
   readonly sender?: SimHost;
   /** Set if it is in a TCP stream: the receiver. */
@@ -59,6 +73,7 @@ interface Standing {
   packets: bigint;
   /** Payload bytes. */
   bytes: bigint;
+  longestIpv6Bytes: number;
   told: Set<string>;
   readonly seen: Set<bigint>;
   newest: bigint;
@@ -78,7 +93,7 @@ export class World {
   nowMs = 1000;
   readonly streams = new SimStreams(this);
   /** Whether a datagram passes the firewalls between two hosts. */
-  udpPasses: (from: SimHost, to: SimHost) => boolean = () => true;
+  udpPasses: (from: SimHost, to: SimHost, sent: Sent) => boolean = () => true;
   /** When two hosts can reach each other again. */
   readonly #cuts = new Map<string, number>();
 
@@ -98,7 +113,7 @@ export class World {
     const until = this.#cuts.get([sent.from, sent.to].sort().join()) ?? 0;
     sent.streamTo?.arrive(sent);
     const to = sent.streamTo === undefined && this.nowMs >= until ? this.#at(sent) : undefined;
-    if (to !== undefined && (sent.sender === undefined || this.udpPasses(sent.sender, to))) to.arrive(sent);
+    if (to !== undefined && (sent.sender === undefined || this.udpPasses(sent.sender, to, sent))) to.arrive(sent);
   }
 
   /** Routers with NAT, by the address of the host behind them. */
@@ -162,6 +177,7 @@ export class SimHost {
   copy: readonly Entry[] | null = null;
   /** The age at which keys are replaced, from the next start on. */
   rekeyS = 600;
+  networkMtuBytes = 1408;
   /** Peers to which dummies and keepalives were sent. */
   readonly probed: string[] = [];
   /** Payloads received in all lives. */
@@ -226,6 +242,7 @@ export class SimHost {
       underlayAddresses: [this.address],
       relay: this.relay,
       awaitsUpgrade: (id) => this.awaited.has(id),
+      declaredMtus: () => ({ networkBytes: this.networkMtuBytes, linkBytes: 1500 }),
       needStream: (member) => this.world.streams.need(this, member),
       limits: { rekeyS: this.rekeyS, packetLimit: 2 ** 32, byteLimit: 2 ** 38, keepaliveS: 20 },
       log: (level, message, fields) => void this.world.logged.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`),
@@ -288,8 +305,8 @@ export class SimHost {
   }
 
   entries(): AssociationEntry[] {
-    return this.standing().map(({ declared: { key: _, ...rest }, sequence, packets, bytes }) => {
-      return { ...rest, sequence, packets, bytes, replayed: 0n, late: 0n, forged: 0n, malformed: 0n, pathMtuBytes: null };
+    return this.standing().map(({ declared: { key: _, ...rest }, sequence, packets, bytes, longestIpv6Bytes }) => {
+      return { ...rest, sequence, packets, bytes, longestIpv6Bytes, replayed: 0n, late: 0n, forged: 0n, malformed: 0n, pathMtuBytes: null };
     });
   }
 
@@ -313,6 +330,7 @@ export class SimHost {
           sequence: BigInt(declared.firstSequence),
           packets: 0n,
           bytes: 0n,
+          longestIpv6Bytes: 0,
           told: new Set(),
           seen: new Set(),
           newest: -1n,
@@ -326,18 +344,25 @@ export class SimHost {
     if (this.diesDeclaring()) this.loseWorker();
   }
 
-  /** Returns false if there is no association to send with. */
-  send(peer: string): boolean {
-    return this.#seal(peer, `${this.address}#${this.#counter++}`);
+  /** Returns false if there is no association to send with, or if the packet exceeds its MTU. */
+  send(peer: string, packet = SHORT_PACKET): boolean {
+    return this.#seal(peer, `${this.address}#${this.#counter++}`, undefined, packet);
   }
 
-  #seal(peer: string, payload: string | null, note?: { readonly text: Uint8Array; readonly place: SocketAddress | undefined }): boolean {
+  #seal(
+    peer: string,
+    payload: string | null,
+    note?: { readonly text: Uint8Array; readonly place: SocketAddress | undefined },
+    packet = SHORT_PACKET,
+  ): boolean {
     const out = this.standing().find(({ declared }) => declared.current && declared.peer === peer);
     if (out === undefined) return false;
+    if (packet.isIpv6) out.longestIpv6Bytes = Math.max(out.longestIpv6Bytes, packet.bytes);
+    if (packet.bytes > (out.declared.mtuBytes ?? packet.bytes)) return false;
     const number = ++out.sequence;
     if (payload !== null) {
       out.packets++;
-      out.bytes += 100n;
+      out.bytes += BigInt(packet.bytes + COUNTED_HEADER_BYTES);
     }
     const nonce = `${out.key.toString("hex")} ${number}`;
     if (this.world.sealedBy.has(nonce)) this.world.violations.push(`${this.address} used number ${number} of ${out.declared.id} twice`);
@@ -351,11 +376,12 @@ export class SimHost {
     const text = Buffer.from((payload ?? "").padEnd(8));
     const bytes = Buffer.concat([front, cipher.update(text), cipher.final(), cipher.getAuthTag()]);
     const to = note?.place ?? { address: out.declared.remote ?? peer, port: out.declared.udpPort ?? ESP_PORT };
-    this.#post(to, { bytes, payload, ...(note === undefined ? {} : { text: note.text }) });
+    const packetBytes = note === undefined ? packet.bytes : note.text.length - VXLAN_BYTES;
+    this.#post(to, { bytes, payload, packetBytes, ...(note === undefined ? {} : { text: note.text.subarray(0, NOTE_BYTES_MAX) }) });
     return true;
   }
 
-  #post(to: SocketAddress, sent: Pick<Sent, "bytes" | "payload" | "text">): void {
+  #post(to: SocketAddress, sent: Pick<Sent, "bytes" | "payload" | "text" | "packetBytes">): void {
     if (isStreamAddress(to.address)) {
       const streamTo = this.world.streams.endAt(this, to.address);
       const { address: from, port: fromPort } = streamAddress(this.world.streams.numberOf(this));
@@ -410,7 +436,7 @@ export class SimHost {
     if (isNewest) found.newest = number;
     found.seen.add(number);
     found.packets++;
-    if (payload !== null) found.bytes += 100n;
+    if (payload !== null) found.bytes += BigInt((sent.packetBytes ?? SHORT_PACKET.bytes) + COUNTED_HEADER_BYTES);
     const name = `${found.key.toString("hex")} ${number}`;
     if (this.#taken.has(name)) this.world.violations.push(`${this.address} took number ${number} of ${found.declared.id} twice`);
     this.#taken.add(name);

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { AssociationView } from "../../../src/keys/key-service.ts";
 import { type CliSetting, cli } from "../../support/cli.ts";
+import { expectRemedy, fromStatus, type Shown } from "../../support/diagnostics.ts";
 import { type ServedApi, serveApi } from "../../support/fakes/api.ts";
 
 let api: ServedApi;
@@ -139,6 +140,7 @@ describe("cluster keys", () => {
       ForwardSecrecy: true,
       Handshake: "classic",
       Transport: "udp",
+      Mtu: null,
       Index: 8,
       Since: "2026-01-31T12:00:00.000Z",
       Heard: true,
@@ -147,6 +149,37 @@ describe("cluster keys", () => {
       SentSince: 0,
       Way: "direct",
     });
+  });
+});
+
+describe("a narrow path", () => {
+  const PEER = "192.0.2.2";
+  const SHRUNK = { kind: "known", mtuBytes: 1208, isShrunk: true, losesIpv6: false } as const;
+  const listed = async (): Promise<unknown> => JSON.parse((await weft(["cluster", "keys", "ls", "--format", "json"])).stdout);
+  const diagnostics = async (): Promise<Shown[]> => fromStatus((await weft(["status", "--format", "json"])).stdout);
+  const widen = (): unknown => api.keys.mtus.set(PEER, { ...SHRUNK, mtuBytes: 1408, isShrunk: false });
+
+  beforeEach(async () => {
+    await weft(["peer", "add", "--key-file", keyFile(), PEER]);
+  });
+
+  it("has its MTU in keys ls and in a note", async () => {
+    api.keys.mtus.set(PEER, SHRUNK);
+    expect((await weft(["cluster", "keys", "ls"])).stdout).toMatch(/ MTU\n192.* 1208\n$/);
+    const { text } = await expectRemedy("path-narrow", diagnostics, widen);
+    expect(text).toBe("large packets are lost on the path to 192.0.2.2, so encrypted traffic has an MTU of 1208");
+    expect(await listed()).toMatchObject([{ Transport: "udp", Mtu: 1408 }]);
+  });
+
+  it("has the transport tcp, if the pair has left it", async () => {
+    api.keys.take(PEER, { kind: "direct", roundTripMs: 1, overTcp: true, tcpCause: "narrow" });
+    expect(await listed()).toMatchObject([{ Transport: "tcp", Mtu: null }]);
+  });
+
+  it("is an error if it loses IPv6", async () => {
+    api.keys.mtus.set(PEER, { ...SHRUNK, losesIpv6: true });
+    const { remedy } = await expectRemedy("path-too-narrow", diagnostics, widen);
+    expect(remedy).toBe("raise the MTU on the path, or use IPv4");
   });
 });
 

@@ -6,6 +6,7 @@ import type { NodeRow } from "../../../cluster/rows.ts";
 import type { ClusterView } from "../../../cluster/view.ts";
 import type { PathDeclaration } from "../../../datapath/declarations.ts";
 import { leastMtu } from "../../../datapath/tables/paths.ts";
+import { needsEspProbes } from "../../../previous-release/esp-probes.ts";
 import { vtepAddress } from "../../plan/other-hosts.ts";
 import { attempt } from "../../state/commit.ts";
 import type { Context } from "../../state/context.ts";
@@ -13,28 +14,33 @@ import type { Context } from "../../state/context.ts";
 type PathContext = Pick<Context, "cluster" | "datapath" | "keys" | "log" | "underlay">;
 
 const OWNER = "paths to other hosts";
+/** The longest IP packet. A loopback interface has a larger MTU. */
+const LINK_MTU_MAX = 65_535;
 
 /** One path for each address by which this host knows the other's VTEP. A relay on the path may have the narrowest link. */
 function narrowPaths(context: PathContext, cluster: ClusterView): PathDeclaration[] {
   const [nodes, own] = [cluster.otherNodes(), context.underlay.mtuBytes];
   const self = cluster.node(cluster.self?.id ?? "");
   const measured = cluster.pathMtus?.();
-  const mtuOf = (node: NodeRow): number => Math.min(linkMtu(own, self, node), measured?.get(node.id) ?? own);
-  if (nodes.every((node) => mtuOf(node) >= own)) return [];
-  const paths = new Map<string, PathDeclaration>();
+  const plainMtuOf = (node: NodeRow): number => Math.min(linkMtu(own, self, node), measured?.get(node.id) ?? own);
+  const mtuOf = (node: NodeRow): number => (needsEspProbes(node) ? plainMtuOf(node) : linkMtu(own, self, node));
+  if (nodes.every((node) => plainMtuOf(node) >= own)) return [];
+  const paths = new Map<string, Required<PathDeclaration>>();
   for (const node of nodes) {
     for (const encrypted of [false, true]) {
       const address = vtepAddress(context, node, encrypted);
-      if (address !== null) paths.set(address, { address, port: node.vxlanPort, mtuBytes: mtuOf(node) });
+      if (address !== null) paths.set(address, { address, port: node.vxlanPort, mtuBytes: mtuOf(node), plainMtuBytes: plainMtuOf(node) });
     }
   }
   const relays = new Map(
     (context.keys?.peers() ?? []).flatMap(({ address, path }) => (path.kind === "relayed" ? [[address, path.by]] : [])),
   );
-  return [...paths.values()].flatMap((path) => {
+  return [...paths.values()].flatMap(({ plainMtuBytes, ...path }): PathDeclaration[] => {
     const byRelay = paths.get(relays.get(path.address) ?? "")?.mtuBytes ?? Number.POSITIVE_INFINITY;
-    const mtuBytes = Math.min(path.mtuBytes, byRelay);
-    return mtuBytes < own ? { ...path, mtuBytes: Math.max(mtuBytes, leastMtu(path.address)) } : [];
+    if (Math.min(plainMtuBytes, byRelay) >= own) return [];
+    const within = (bytes: number): number => Math.max(Math.min(bytes, byRelay, LINK_MTU_MAX), leastMtu(path.address));
+    const mtuBytes = within(path.mtuBytes);
+    return [{ ...path, mtuBytes, ...(within(plainMtuBytes) < mtuBytes && { plainMtuBytes: within(plainMtuBytes) }) }];
   });
 }
 

@@ -525,8 +525,9 @@ describe("checks of peers", () => {
     };
     expect(await sizes({})).toEqual([576, 1500]);
     expect(await sizes({ overlays: [{ mtuBytes: 1300 }, { mtuBytes: 1400 }] })).toEqual([576, 1450]);
-    expect(await sizes({ overlays: [{ mtuBytes: 1408, encrypted: true }] })).toEqual([576, 1500]);
-    const raw = [{ address: PEER, espTransport: "raw", espRemote: "" }];
+    const ignoring = [{ address: PEER, espRemote: `${PEER}:4500`, ignoresProbes: true }];
+    expect(await sizes({ overlays: [{ mtuBytes: 1408, encrypted: true }], keyed: ignoring })).toEqual([576, 1500]);
+    const raw = [{ address: PEER, espTransport: "raw", espRemote: "", ignoresProbes: true }];
     expect(await sizes({ overlays: [{ mtuBytes: 1408, encrypted: true }], keyed: raw })).toEqual([576, 1492]);
     const six = "2001:db8::2";
     const peers = [{ address: six, port: 4789, createdAt: HOUR_AGO }];
@@ -554,6 +555,24 @@ describe("checks of peers", () => {
     expect(await found("paths to peers", on(reported, { overlays: [{ enableIpv6: true }] }))).toEqual([
       expect.stringMatching(/^problem: .*because IPv6 needs/),
     ]);
+  });
+
+  it.each([
+    ["a host of the cluster", { node: "db" }, [{ name: "db", address: PEER, clusterPort: 7946 }]],
+    ["a static peer that answers probes", {}, []],
+  ])("paths: leaves encrypted traffic with %s to the daemon", async (_, peer, hosts) => {
+    const keyed = [{ address: PEER, espRemote: `${PEER}:4500`, ...peer }];
+    const overlays = [{ name: "doors", encrypted: true, enableIpv6: true }];
+    expect(await found("paths to peers", on(carrying(1000), { keyed, overlays, hosts }))).toEqual([]);
+  });
+
+  it("paths: never advises recreating a network of Weft's own", async () => {
+    const hosts = [{ name: "db", address: PEER, clusterPort: 7946 }];
+    const overlays = [{ name: "doors", enableIpv6: true, isOwn: true }];
+    for (const path of [carrying(1000), carrying(1000, { pathMtuBytes: 1000, reporter: "192.0.2.9" })])
+      expect(await found("paths to peers", on(path, { overlays, hosts }))).toEqual([
+        expect.stringMatching(/^note: .*raise the MTU on the path$/),
+      ]);
   });
 
   it("paths: doesn't take a peer that answers late for a narrow path", async () => {

@@ -1,9 +1,11 @@
 // When paths to other hosts are measured, and what follows from the results.
 import { expect, it } from "vitest";
 import { PathMtus } from "../../../../src/cluster/member/path-mtus.ts";
+import { PROTOCOL_WORDS } from "../../../../src/cluster/protocol-number.ts";
 import { Replica } from "../../../../src/cluster/replica.ts";
 import { endpointKey, networkKey, nodeKey } from "../../../../src/cluster/rows.ts";
 import type { LengthsRequest } from "../../../../src/cluster/wire.ts";
+import { FEATURES_OF_PREVIOUS_RELEASE } from "../../../../src/previous-release/hosts.ts";
 import type { Json } from "../../../../src/store/store.ts";
 import { endpointRow, hostRequest, idOf, overlayRecord } from "../../../support/fakes/cluster.ts";
 import { SimTime } from "../../../support/sim/sim-time.ts";
@@ -11,13 +13,20 @@ import { SimTime } from "../../../support/sim/sim-time.ts";
 const idOfHost = (number: number): string => idOf(`host ${number}`).slice(0, 32);
 const OTHER = idOfHost(2);
 
-function cluster(hosts: number): Replica {
-  const network = overlayRecord("plain");
+interface Kind {
+  readonly encrypted: boolean;
+  readonly features: readonly string[];
+}
+
+const PLAIN: Kind = { encrypted: false, features: PROTOCOL_WORDS };
+
+function cluster(hosts: number, { encrypted, features }: Kind): Replica {
+  const network = { ...overlayRecord("shop"), options: { encrypted: String(encrypted) } };
   const rows = [{ key: networkKey(network.id), value: network as unknown as Json }];
   for (let number = 1; number <= hosts; number++) {
     const place = { id: idOfHost(number), number, role: "worker", availability: "active", labels: {}, fingerprints: [], joinedAt: "" };
     const { secret: _, networks: __, ...host } = hostRequest(`h${number}`, number);
-    const node = { ...host, ...place, mtuBytes: 1500 };
+    const node = { ...host, ...place, features, mtuBytes: 1500 };
     const endpoint = endpointRow(node as never, network, `e${number}`, null, null);
     rows.push({ key: nodeKey(node.id), value: node as unknown as Json });
     rows.push({ key: endpointKey(network.id, endpoint.id), value: endpoint as unknown as Json });
@@ -28,12 +37,12 @@ function cluster(hosts: number): Replica {
 }
 
 /** Host 1, whose paths carry `path.bytes`. */
-function measuring(bytes: number, hosts = 2, mayBeClone = () => false) {
+function measuring(bytes: number, hosts = 2, mayBeClone = () => false, kind = PLAIN) {
   const time = new SimTime();
   const path = { bytes, changes: 0 };
   const sent: LengthsRequest[] = [];
   const mtus = new PathMtus({
-    ...{ replica: cluster(hosts), self: idOfHost(1), addresses: ["192.0.2.1"], identity: () => expect.unreachable() },
+    ...{ replica: cluster(hosts, kind), self: idOfHost(1), addresses: ["192.0.2.1"], identity: () => expect.unreachable() },
     wire: {
       findLengths: async (request) => {
         sent.push(request);
@@ -77,6 +86,18 @@ it("sends nothing while this host may be a clone, and measures as soon as it isn
   await time.pass(10_000);
   expect([await arrived, sent]).toEqual([[], []]);
   mayBeClone = false;
+  await time.pass(10_000);
+  expect([...mtus.limits]).toEqual([[OTHER, 1400]]);
+});
+
+it("sends no probes for encrypted networks", async () => {
+  const { time, sent } = measuring(1400, 2, () => false, { encrypted: true, features: PROTOCOL_WORDS });
+  await time.pass(130_000);
+  expect(sent).toEqual([]);
+});
+
+it("still measures the path of encrypted networks to a host of the previous release", async () => {
+  const { time, mtus } = measuring(1400, 2, () => false, { encrypted: true, features: FEATURES_OF_PREVIOUS_RELEASE });
   await time.pass(10_000);
   expect([...mtus.limits]).toEqual([[OTHER, 1400]]);
 });

@@ -5,7 +5,7 @@ import { TrafficLog } from "../../../../src/keys/paths/liveness.ts";
 describe("the traffic of a peer", () => {
   const entry = (id: string, direction: "in" | "out", packets: number, bytes = 0, sequence = packets) => ({
     ...{ id, peer: "p", direction },
-    ...{ sequence: BigInt(sequence), packets: BigInt(packets), bytes: BigInt(bytes) },
+    ...{ sequence: BigInt(sequence), packets: BigInt(packets), bytes: BigInt(bytes), longestIpv6Bytes: 0 },
   });
 
   it("is the last reading that brought something, with what was sent since", () => {

@@ -18,6 +18,14 @@ const note: fc.Arbitrary<Note> = fc.oneof(
   fc.record({ kind: fc.constant("ping" as const), number: word }),
   fc.record({ kind: fc.constant("answer" as const), number: word, seen: place }),
   fc.record({
+    kind: fc.constant("probe" as const),
+    number: word,
+    isDirectNarrow: fc.boolean(),
+    isRelayedNarrow: fc.boolean(),
+    asksRelay: fc.boolean(),
+  }),
+  fc.record({ kind: fc.constant("probed" as const), number: word, arrivingBytes: fc.nat(65535) }),
+  fc.record({
     ...{ kind: fc.constant("places" as const), asks: fc.boolean(), shifts: fc.boolean() },
     places: fc.array(place, { maxLength: PLACES_MAX }),
   }),
