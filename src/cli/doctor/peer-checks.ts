@@ -213,7 +213,11 @@ async function paths(answers: Answers, host: HostAccess): Promise<Finding[] | nu
     heaviest({ ...answers, overlays: overlays.filter((overlay) => overlay.encrypted === kind) }, mtuBytes),
   ) as [Map<string, Load>, Map<string, Load>];
   const loads = heaviest({ ...answers, overlays }, mtuBytes);
-  const peers = new Set(answers.peers.map(({ address }) => address).filter((address) => !isBehindNat(answers, address)));
+  // A host behind an HTTP proxy may have no route to the others.
+  const optional = new Set(answers.hosts.flatMap(({ address, isOptional }) => (isOptional ? address : [])));
+  const peers = new Set(answers.peers.map(({ address }) => address).filter((address) => !isBehindNat(answers, address))).difference(
+    optional,
+  );
   const found = [...peers].map(async (address, at) => {
     const kinds = at < UDP_PEERS ? [plain, encrypted].flatMap((kind) => kind.get(address) ?? []) : [];
     const ofUdp = within(systemTimers, UDP_MS, checkUdp(kinds, answers, host)).catch(() => null);
