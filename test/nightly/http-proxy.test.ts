@@ -119,9 +119,9 @@ it("nothing takes the proxy's address for the host's, or raises an alarm", SLOW,
   expect(diagnostics.filter(({ severity }) => severity !== "note")).toEqual([]);
 });
 
-it("doctor finds no problem", SLOW, async () => {
-  const { code, stdout } = await desk.host.execute([WEFT, "--socket", desk.socket, "doctor"]);
-  expect(code, stdout).toBe(0);
+it("doctor finds no problem, except that the test's network has no DNS server", SLOW, async () => {
+  const { stdout } = await desk.host.execute([WEFT, "--socket", desk.socket, "doctor"]);
+  expect(stdout.match(/^problem .*/gm), stdout).toEqual(["problem  DNS servers"]);
 });
 
 it("it reconnects after the proxy, its daemon or the manager has restarted", SLOW, async () => {

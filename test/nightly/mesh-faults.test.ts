@@ -25,19 +25,19 @@ let cluster: ClusterHosts;
 let outside: Host;
 let [a, b, c, d, e]: Daemon[] = [];
 
-beforeAll(async () => {
+async function start(isEncrypted: boolean): Promise<void> {
   lab = new Lab();
   cluster = await joined(lab, HOSTS.length);
   [a, b, c, d, e] = cluster.daemons;
   outside = await lab.host("outside");
   await lab.wire([outside, "up0", "10.79.0.99/24"], [cluster.link, "port9"]);
   await cluster.link.ip("link set port9 master br0");
-  await a!.must("network", "create", "-d", "overlay", "front");
+  if (!isEncrypted) await a!.must("network", "create", "-d", "overlay", "--ingress", "--opt", "encrypted=false", "ingress");
+  await a!.must("network", "create", "-d", "overlay", "--opt", `encrypted=${isEncrypted}`, "front");
   await a!.must("service", "create", "--network", "front", "-p", `8000:${PORT}`, "--health", `tcp:${PORT}`, "web");
   for (const at of HOSTS) await serve(at);
   await allServe();
-});
-afterAll(() => lab.dispose());
+}
 
 async function states(daemon: Daemon): Promise<Record<string, string>> {
   const { service } = await daemon.api.call("service", "Inspect", { service: "web" });
@@ -69,11 +69,15 @@ async function load(hosts: readonly number[]): Promise<() => Promise<Counts["fai
   };
 }
 
-describe("clients outside lose no request", () => {
+describe.each([true, false])("with encrypted=%s, clients outside lose no request", (isEncrypted) => {
+  beforeAll(() => start(isEncrypted));
+  afterAll(() => lab.dispose());
+
   it("when two of the hosts lose each other", async () => {
     const stop = await load(HOSTS);
     const mend = [await deafen(cluster.hosts[1]!, 2), await deafen(cluster.hosts[2]!, 1)];
-    await eventually("host b misses host c", async () => (await states(b!))["web-2"] !== "serving");
+    if (isEncrypted) await eventually("host b has a relay to host c", async () => /^.* c .* by a/m.test(await b!.must("node", "ls")));
+    else await eventually("host b misses host c", async () => (await states(b!))["web-2"] !== "serving");
     for (const undo of mend) await undo();
     await allServe();
     expect(await stop()).toEqual([]);
