@@ -17,6 +17,12 @@ export type PlainReason = (typeof PLAIN_REASONS)[number];
 
 export const isEncrypted = ({ driverState }: Pick<NetworkRecord, "driverState">): boolean => driverState.encrypted === true;
 
+/** The same by a network's options, which the API shows. */
+export function hasEncryptedOption(options: NetworkRecord["options"]): boolean {
+  const text = options[ENCRYPTED_OPTION];
+  return text !== undefined && !/^(0|f|false)$/i.test(text);
+}
+
 /** Reports whether the network can span hosts, and has no option that says whether it is encrypted. */
 export const isUndecided = ({ scope, options }: Pick<NetworkRecord, "scope" | "options">): boolean =>
   scope === "global" && !(ENCRYPTED_OPTION in options);

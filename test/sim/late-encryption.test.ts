@@ -159,6 +159,18 @@ describe("what stays plain", () => {
     expect(optionOf("wide")).toBe("false");
     expect(encryptedOn("wide")).toEqual([]);
     expect(encryptedOn("narrow")).toEqual(ALL);
+    const { networks, sandboxes } = at(MANAGER).controller;
+    await expectRemedy(
+      "network-kept-plain",
+      () => diagnostics(MANAGER, "wide"),
+      async () => {
+        await run(sandboxes.remove(`wide${MANAGER}`, true));
+        await run(at(WORKER).controller.sandboxes.remove(`wide${WORKER}`, true));
+        await run(networks.remove("wide"));
+        await create("wide");
+      },
+    );
+    expect(encryptedOn("wide")).toEqual(ALL);
   });
 
   it("so does one with a keyless peer on any host, which lets no public peer in", async () => {

@@ -60,6 +60,8 @@ export interface Answers {
   readonly hosts: readonly ClusterHost[];
   readonly keyed: readonly KeyedPeer__Output[];
   readonly overlays: readonly Overlay[];
+  /** Whether an overlay or a routed network isn't encrypted. */
+  readonly hasPlainNetwork: boolean;
   /** The names of this host's sandboxes that are Docker's containers. */
   readonly containers: readonly string[];
   /** Has the daemon send UDP packets to the VXLAN port of a host of the cluster, and returns the lengths that have arrived. */

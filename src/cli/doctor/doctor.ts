@@ -13,6 +13,7 @@ import { portableConfig } from "../../config/portable.ts";
 import { portableSocket } from "../../config/socket.ts";
 import { isIpv6 } from "../../net/text.ts";
 import { isDoor } from "../../records/doors.ts";
+import { hasEncryptedOption } from "../../records/encryption.ts";
 import { addCommand } from "../command.ts";
 import type { CliRun, CliSession } from "../session.ts";
 import { type Answers, type ClusterHost, carryOut, type Examined, type Outcome, type Overlay, type Peer, type Settings } from "./check.ts";
@@ -123,10 +124,11 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
     client.call("node", "Info", {}),
     client.call("staticPeer", "List", {}),
     client.call("key", "List", {}),
-    client.call("network", "List", { filters: ["driver=overlay"] }),
+    client.call("network", "List", { filters: ["driver=overlay", "driver=routed"] }),
     client.call("sandbox", "List", {}),
   ]);
-  const shared = networks.filter(({ configOnly }) => !configOnly);
+  const shared = networks.filter(({ configOnly, driver }) => !configOnly && driver === "overlay");
+  const hasPlainNetwork = networks.some(({ configOnly, options }) => !configOnly && !hasEncryptedOption(options));
   // Each of these calls may wait for a manager, so they are made at the same time.
   const [{ members, distant, excused }, inspected] = await Promise.all([
     membersOf(client, info),
@@ -137,7 +139,16 @@ export async function answersOf(client: ApiClient): Promise<Answers> {
   const containers = sandboxes.flatMap(({ name, engine }) => (engine === "docker" ? name : []));
   const sendLengths: Answers["sendLengths"] = async (node, lengths) =>
     (await client.call("cluster", "TestPorts", { node, lengths: [...lengths] })).lengths;
-  return { info, containers, peers: [...fixed, ...members], keyed, overlays, hosts: [...members, ...distant], sendLengths };
+  return {
+    info,
+    containers,
+    peers: [...fixed, ...members],
+    keyed,
+    overlays,
+    hasPlainNetwork,
+    hosts: [...members, ...distant],
+    sendLengths,
+  };
 }
 
 /**
@@ -170,10 +181,9 @@ async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__
 function overlayOf({ network, peers }: InspectNetworkResponse__Output, members: readonly Peer[]): Overlay {
   const { name, enableIpv6, labels, options } = network!;
   const mtu = options["com.docker.network.driver.mtu"];
-  const encrypted = options.encrypted;
   return {
     ...{ name, enableIpv6, peers: [...peers, ...members] },
-    encrypted: encrypted !== undefined && !/^(0|f|false)$/i.test(encrypted),
+    encrypted: hasEncryptedOption(options),
     isOwn: isDoor({ labels }),
     mtuBytes: mtu === undefined ? null : Number(mtu),
   };

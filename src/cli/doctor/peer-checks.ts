@@ -148,10 +148,10 @@ function shut({ info }: Answers, { address, port }: Door, reason: string | null)
   ];
 }
 
-/** The daemon has asked the hosts to which it sends TCP (wasm/tables/second-port.ts). Static peers never use the port. */
-async function secondPorts({ info, peers, hosts }: Answers): Promise<Finding[] | null> {
+/** The daemon has asked the hosts to which it sends TCP (wasm/tables/second-port.ts). Only a cluster's plain networks use the port. */
+async function secondPorts({ info, peers, hosts, hasPlainNetwork }: Answers): Promise<Finding[] | null> {
   const silent = hosts.filter(({ address }) => info.secondPortUnanswered.includes(address));
-  if (silent.length === 0) return null;
+  if (silent.length === 0 || !hasPlainNetwork) return null;
   return silent.map(({ name, address }) => {
     const port = secondPortNumber(peers.find((peer) => peer.address === address)?.port ?? info.vxlanPort);
     return note(

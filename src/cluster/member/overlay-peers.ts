@@ -1,5 +1,6 @@
 // The hosts whose overlay ports this host tests, and where it finds them. See closed-ports.ts and path-mtus.ts.
 
+import { hasEncryptedOption } from "../../records/encryption.ts";
 import type { NetworkRecord } from "../../records/records.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import { nearFamilyFirst, placesOf } from "../node-places.ts";
@@ -17,19 +18,17 @@ export interface OverlayPeers {
   readonly distances: () => ReadonlyMap<NodeId, number>;
 }
 
-const isEncrypted = ({ options }: Pick<NetworkRecord, "options">): boolean =>
-  options.encrypted !== undefined && !/^(0|f|false)$/i.test(options.encrypted);
-
 /** Routed networks fall back to VXLAN. */
 export const usesPlainVxlan = (network: Pick<NetworkRecord, "driver" | "options">): boolean =>
-  ["overlay", "routed"].includes(network.driver) && !isEncrypted(network);
+  ["overlay", "routed"].includes(network.driver) && !hasEncryptedOption(network.options);
 
 /** Returns which networks this host shares with another. Null: none. */
 export function needsOf({ replica, self }: OverlayPeers, node: NodeRow): { readonly encrypted: boolean; readonly plain: boolean } | null {
   const needs = { encrypted: false, plain: false };
   for (const network of replica.networks.values()) {
     const nodes = replica.hostsOn(network.id);
-    if (network.driver === "overlay" && nodes.has(node.id) && nodes.has(self)) needs[isEncrypted(network) ? "encrypted" : "plain"] = true;
+    if (network.driver === "overlay" && nodes.has(node.id) && nodes.has(self))
+      needs[hasEncryptedOption(network.options) ? "encrypted" : "plain"] = true;
   }
   const here = replica.nodes.get(self);
   if (here === undefined || isSameSite(here, node)) return needs.encrypted || needs.plain ? needs : null;

@@ -11,7 +11,7 @@ import { missingHosts, roamingWarning, unreachedHosts, withholdsPlain } from "..
 import { allHosts, isOnEncrypted, lacksEncryption } from "../plan/own-overlays.ts";
 import { hasKeys, peersOn, takesPeers } from "../plan/peers.ts";
 import type { ViewContext } from "../state/context.ts";
-import { pendingEncryption } from "./pending-encryption.ts";
+import { keptPlainNote, pendingEncryption } from "./late-encryption.ts";
 
 /** The hosts with which the network's packets would have a globally routable source or destination. */
 function publicHosts(context: ViewContext, network: NetworkRecord): NodeRow[] {
@@ -80,7 +80,8 @@ export function plainWarnings(context: ViewContext, network: NetworkRecord): Dia
   const unasked = isPlainUnasked(network)
     ? [withheldWarning(context, network), internetWarning(context, network), unusedKeysWarning(context, network)]
     : [];
-  return [...reach, ...unasked, pendingEncryption(context, network)].filter((one) => one !== null);
+  const kept = unasked.some((one) => one !== null) ? null : keptPlainNote(network);
+  return [...reach, ...unasked, kept, pendingEncryption(context, network)].filter((one) => one !== null);
 }
 
 /** For a service whose published ports use a plain ingress network. */

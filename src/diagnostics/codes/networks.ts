@@ -9,6 +9,7 @@ export const NETWORKS = {
   "network-unencrypted": ["warning", "network", "Traffic that needs protection crosses a network that isn't encrypted."],
   "encryption-needed": ["warning", "network", "A plain network can't reach hosts behind a NAT, in other sites or at public addresses."],
   "encryption-pending": ["note", "network", "An older overlay is still plain, because not all hosts are ready to encrypt it."],
+  "network-kept-plain": ["note", "network", "An older overlay couldn't be encrypted, because of its MTU or a peer without keys."],
   "parent-empty": ["warning", "network", "A macvlan or ipvlan network has an empty `parent`, so it isn't on any LAN."],
   "parent-down": ["error", "network", "The parent interface of a macvlan or ipvlan network is down or has no carrier."],
   "macvlan-mode-conflict": ["error", "network", "Another network's macvlan mode cuts the host's macvlan interface off."],

@@ -155,6 +155,7 @@ export const REMEDIES: Readonly<Record<Code, string>> = {
   "network-label-idle": "Use `driver_opts` and the driver `weft`, and run [`weft project apply`](converting.md#changing-a-network).",
   "network-not-created": "Create it with a free [subnet](networks.md#subnets).",
   "network-option-unknown": "Remove the option.",
+  "network-kept-plain": "Recreate it, [encrypted or plain](encryption.md#older-overlays), or accept the note.",
   "network-unencrypted": ENCRYPT,
   "nftables-failed": "Install nftables, or use [a kernel that has it](install.md#kernels).",
   "no-encrypted-path": "Open UDP port 4500, or add a [relay](nat.md#relays).",

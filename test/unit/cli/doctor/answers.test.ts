@@ -5,7 +5,16 @@ import type { ApiClient } from "../../../../src/api/client.ts";
 import { answersOf } from "../../../../src/cli/doctor/doctor.ts";
 
 it("makes the calls that wait for a manager at the same time, so that their delays don't add up", async () => {
-  const local = { status: { cluster: { state: "member" } }, underlay: [], peers: [], sandboxes: [], networks: [{ id: "a" }, { id: "b" }] };
+  const local = {
+    status: { cluster: { state: "member" } },
+    underlay: [],
+    peers: [],
+    sandboxes: [],
+    networks: [
+      { id: "a", driver: "overlay", options: {} },
+      { id: "b", driver: "overlay", options: {} },
+    ],
+  };
   const waiting: string[] = [];
   const call = (_service: string, method: string): Promise<object> => {
     if (method === "Info" || method === "List") return Promise.resolve(local);

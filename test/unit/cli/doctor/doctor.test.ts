@@ -439,6 +439,13 @@ describe("checks of peers", () => {
     expect(await found("ports of peers", on({ sendProbe: async () => reason }))).toEqual([expect.stringMatching(expected)]);
   });
 
+  it.each([true, false])("second ports: a silent one only matters while a plain network exists: %s", async (hasPlainNetwork) => {
+    const answers = served({ hosts: [{ name: "db", address: PEER, clusterPort: 7946 }] });
+    const daemon = { ...answers, hasPlainNetwork, info: { ...answers.info, secondPortUnanswered: [PEER] } };
+    const notes = hasPlainNetwork ? [expect.stringContaining("UDP port 14789")] : null;
+    expect(await found("second ports", examined({}, { daemon }))).toEqual(notes);
+  });
+
   it("ports: those that the overlays need are tried, each once", async () => {
     const probed: string[] = [];
     const sendProbe = async (address: string, port: number) => {
