@@ -30,6 +30,8 @@ export interface ClusterStatus {
   readonly notes: readonly Diagnostic[];
   /** "192.0.2.1:7946" */
   readonly managerAddresses: readonly string[];
+  /** The HTTP proxy through which this host reaches its manager, without a password. Absent: it needs none. */
+  readonly proxy?: string;
 }
 
 export interface UpdatedNode {

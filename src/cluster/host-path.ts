@@ -6,7 +6,13 @@ import type { TcpCause } from "../net/stream-address.ts";
 
 export type HostPath =
   /** `roundTripMs`: null if nothing has come back on this path yet. `overTcp`: it leaves this host by the TCP fallback, for `tcpCause`. */
-  | { readonly kind: "direct"; readonly roundTripMs: number | null; readonly overTcp?: true; readonly tcpCause?: TcpCause }
+  | {
+      readonly kind: "direct";
+      readonly roundTripMs: number | null;
+      readonly overTcp?: true;
+      readonly tcpCause?: TcpCause;
+      readonly proxy?: string;
+    }
   /** `by`: the name of the relaying host. `reason`: why the traffic isn't sent directly. */
   | { readonly kind: "relayed"; readonly by: string; readonly roundTripMs: number | null; readonly reason: string; readonly overTcp?: true }
   /** `shut`: the side where UDP seems to be blocked, if that is the reason. */
@@ -15,6 +21,7 @@ export type HostPath =
       readonly reason: string;
       readonly shut?: "here" | "there";
       readonly lacksDisk?: true;
+      readonly proxy?: string;
     };
 
 /** Reports whether the path is known to lead to the host. */
@@ -29,8 +36,15 @@ const TCP_REASONS: Readonly<Record<TcpCause, string>> = {
 };
 
 /** Returns why a direct path uses TCP. Empty: it doesn't. */
-export const tcpReason = ({ tcpCause }: { readonly tcpCause?: TcpCause | undefined }): string =>
-  tcpCause === undefined ? "" : TCP_REASONS[tcpCause];
+export function tcpReason({ tcpCause, proxy }: { readonly tcpCause?: TcpCause | undefined; readonly proxy?: string | undefined }): string {
+  if (tcpCause === undefined) return "";
+  const isUdpSilent = tcpCause === "blocked" || tcpCause === "untested";
+  return proxy !== undefined && isUdpSilent ? `this host goes through the proxy ${proxy}` : TCP_REASONS[tcpCause];
+}
+
+/** Returns the path of a host that needs this HTTP proxy for it. */
+export const throughProxy = (path: HostPath, proxy: string): HostPath =>
+  path.kind === "relayed" ? { ...path, reason: `this host reaches the relay through the proxy ${proxy}` } : { ...path, proxy };
 
 /** A daemon only has keys after it has stored the number of its start. */
 export const LACKS_DISK = { kind: "none", reason: "it can't write to its disk", lacksDisk: true } as const;
@@ -50,8 +64,10 @@ export const pathWarnings = (hosts: readonly HostWithPath[]): Diagnostic[] =>
     return noPath`encrypted networks can't reach ${namesOf(all)} (${all[0].path.reason}): ${remedyOf(all[0].path)}`;
   });
 
-function remedyOf({ lacksDisk, shut }: NoPath): Phrase {
+function remedyOf({ lacksDisk, shut, proxy }: NoPath): Phrase {
   if (lacksDisk) return remedy`free some space there, or mount its disk writable`;
+  if (shut !== undefined && proxy !== undefined)
+    return remedy`check that the proxy ${proxy} connects this host to a manager, and run ${command("weft status")} on the other host`;
   if (shut !== undefined)
     return remedy`allow UDP port 4500 ${shut === "here" ? "through the firewall in front of this host" : "there"}, in both directions, unless ${command("weft status")} on the other host names another cause`;
   return remedy`promote a host that both can reach with ${command("weft node promote")}, or set relay.mbit on it`;

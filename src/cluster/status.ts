@@ -40,7 +40,7 @@ export function statusOf(agent: Agent | null, damage: Phrase | null, settings: S
   const alone = { clusterId: "", nodeId: "", role: "", nodes: 0, managers: 0, follows: "", revision: 0, currentAt: "" } as const;
   if (agent === null)
     return { state: "alone", ...alone, warnings: warningIf("membership-invalid", damage), notes: [], managerAddresses: [] };
-  const { replica, session, membership } = agent;
+  const { replica, session, membership, proxy } = agent;
   const nodes = [...replica.nodes.values()];
   const managers = joinAddresses(agent);
   const paths = agent.liveness?.encryptedPaths() ?? [];
@@ -70,6 +70,7 @@ export function statusOf(agent: Agent | null, damage: Phrase | null, settings: S
     notes: [...pathNotes(paths), ...ofPorts.notes, ...ofUpgrade.notes],
     // The member also remembers former managers, to find the one that serves.
     managerAddresses: managers.length > 0 ? managers : agent.managerAddresses,
+    ...(proxy && { proxy }),
   };
 }
 

@@ -6,6 +6,7 @@ import type { Diagnostic } from "../diagnostics/diagnostic.ts";
 import type { SocketAddress } from "../net/socket-address.ts";
 import type { Id, PublishedPort } from "../records/records.ts";
 import type { Identity } from "../trust/credentials.ts";
+import type { ProxyRoute } from "../trust/dialer.ts";
 import type { Manager } from "./manager/manager.ts";
 import type { Admission, EndpointUse, JoinRequest, LeavingEndpoint, ManagerLink, PortAnswer, Standing, SubnetUse } from "./protocol.ts";
 import type { HostLocation, NodeId, NodeRole, NodeRow, PublicAddress } from "./rows.ts";
@@ -219,7 +220,17 @@ export interface LengthsRequest extends PortsRequest {
 /** Reads this host's firewall for some of its addresses. `plain`: the hosts that send VXLAN, or all that may join from its subnet. */
 export type FindShutHere = (addresses: readonly string[], plain: readonly string[] | "neighbours") => Promise<Diagnostic[]>;
 
+/** What this host has found out about the ways through its HTTP proxy. */
+export interface ProxyWire {
+  /** Returns the proxy's URL, without a password, if the last connection to the place needed it. */
+  proxyTo(place: string): string | undefined;
+  /** Adds the routes from before a restart, and reports all routes now and after each change. Returns the function that ends this. */
+  watch(stored: readonly ProxyRoute[], changed: (routes: readonly ProxyRoute[]) => void): () => void;
+}
+
 export interface ClusterWire {
+  /** Absent: this host has no HTTP proxy. */
+  readonly proxy?: ProxyWire;
   /** Returns where to connect for a place, for callers that open their own connections. Absent: to the place itself. */
   readonly route?: (place: string) => string;
   readonly findShutHere?: FindShutHere;

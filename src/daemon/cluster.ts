@@ -18,7 +18,7 @@ import { LINUX_TRAITS } from "../cluster/host-traits.ts";
 import { EtcdReconciler } from "../cluster/managed-etcd/reconciler.ts";
 import { managerAt, textOf } from "../cluster/manager-place.ts";
 import type { SharedStore } from "../cluster/rows.ts";
-import type { ClusterWire } from "../cluster/wire.ts";
+import type { ClusterWire, ProxyWire } from "../cluster/wire.ts";
 import { VERSION } from "../config/defaults.ts";
 import type { Config } from "../config/load.ts";
 import type { WeftDatapath } from "../datapath/datapath.ts";
@@ -30,7 +30,8 @@ import { native } from "../ports/native.ts";
 import type { EtcdAccess } from "../store/etcd/client.ts";
 import { EtcdServer } from "../store/etcd-server/server.ts";
 import type { Store } from "../store/store.ts";
-import { proxyTowards, TUNNEL_MS } from "../trust/http-proxy.ts";
+import { hostDialer } from "../trust/dialer.ts";
+import { httpProxy, proxyTowards, TUNNEL_MS } from "../trust/http-proxy.ts";
 import { isAnswered } from "../trust/is-answered.ts";
 import { shutPortFinder } from "./cluster-ports.ts";
 import { probeWire } from "./probe-wire.ts";
@@ -145,6 +146,11 @@ const GREETING_MS = 5000;
 /** Long enough for the other host to call back in vain. */
 const LOCATE_MS = 5000;
 
+const proxyWire: ProxyWire = {
+  proxyTo: (place) => (hostDialer.isProxied(managerAt(place, 0)) ? httpProxy()?.shown : undefined),
+  watch: (stored, changed) => hostDialer.watch(stored, changed),
+};
+
 function wireTo(
   log: Logger,
   probing: OverlayProbing,
@@ -152,6 +158,7 @@ function wireTo(
 ): ClusterWire {
   const client = () => import("../api/hosts/client.ts");
   return {
+    ...(httpProxy() && { proxy: proxyWire }),
     probes: probeWire,
     connectStream,
     standings: {

@@ -3,11 +3,14 @@
 // that leaves the office connects directly at once.
 //
 // Many proxies only allow port 443, so a host may have joined through a port that is forwarded to the manager's, and that no row names. The
-// dialer learns from the certificate which host is behind that port, and uses it for all connections to this host.
+// dialer learns from the certificate which host is behind that port, and uses it for all connections to this host. Members store these
+// routes (src/cluster/member/proxy-routes.ts).
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
+import { backOff } from "../base/backoff.ts";
 import { linkedController, onAbort } from "../base/waiting.ts";
 import { bracketed } from "../net/text.ts";
-import { type HttpProxy, type TcpPlace, tunnel } from "./http-proxy.ts";
+import { type HttpProxy, ProxyRefusal, type TcpPlace, tunnel } from "./http-proxy.ts";
 
 /** Long enough to retransmit a lost first packet. */
 const HEAD_START_MS = 1500;
@@ -15,6 +18,25 @@ const HEAD_START_MS = 1500;
 const UNANSWERED_MS = 3500;
 /** For the direct path, with DNS and TLS. Less than a call may take, so that its error names the proxy. */
 const DIRECT_MS = 9000;
+/** How long the proxy isn't asked again for a host that it has refused. Each refusal is a line in its log. */
+const REFUSED_FIRST_MS = 10_000;
+const REFUSED_LONGEST_MS = 600_000;
+
+/** How the last connection to a place has gone through the proxy. */
+export interface ProxyRoute {
+  /** "192.0.2.1:7946" */
+  readonly place: string;
+  /** What the proxy has connected to. */
+  readonly target: TcpPlace;
+  /** The name in the certificate there. Empty: it wasn't verified. */
+  readonly node: string;
+}
+
+interface Refused {
+  readonly error: ProxyRefusal;
+  readonly atMs: number;
+  readonly pauseMs: number;
+}
 
 export interface DialRequest extends TcpPlace {
   readonly proxy: HttpProxy;
@@ -48,6 +70,8 @@ export class DialError extends Error {
 }
 
 const keyOf = ({ host, port }: TcpPlace): string => `${bracketed(host)}:${port}`;
+
+const refusalKey = (node: string, target: TcpPlace): string => `${node} ${keyOf(target)}`;
 
 /** One direct connection, until its TLS handshake has ended. */
 class DirectAttempt {
@@ -101,24 +125,41 @@ interface Dialed {
 }
 
 export class Dialer {
-  /** For each place whose last connection needed the proxy, what the proxy has connected to. */
-  readonly #targets = new Map<string, TcpPlace>();
-  /** Where the proxy has last reached each host, by the name in its certificate. */
-  readonly #entrances = new Map<string, TcpPlace>();
+  /** By place. The one that has changed last is at the end. */
+  readonly #routes = new Map<string, ProxyRoute>();
+  /** By `refusalKey`. */
+  readonly #refused = new Map<string, Refused>();
+  readonly #watchers = new Set<(routes: readonly ProxyRoute[]) => void>();
+
+  /** Adds the routes from before a restart, and reports all routes now and after each change. Returns the function that ends this. */
+  watch(stored: readonly ProxyRoute[], changed: (routes: readonly ProxyRoute[]) => void): () => void {
+    for (const route of stored) this.#routes.getOrInsert(route.place, route);
+    this.#watchers.add(changed);
+    changed([...this.#routes.values()]);
+    return () => void this.#watchers.delete(changed);
+  }
 
   /** Reports whether the last connection to the place needed the proxy. */
   isProxied(place: TcpPlace): boolean {
-    return this.#targets.has(keyOf(place));
+    return this.#routes.has(keyOf(place));
   }
 
   /** Resolves after the TLS handshake. Rejects with a DialError, or with the signal's reason. */
   async dial(request: DialRequest): Promise<TLSSocket> {
     request.signal?.throwIfAborted();
     const { socket, target } = await this.#race(request);
-    if (target === null) this.#targets.delete(keyOf(request));
-    else this.#targets.set(keyOf(request), target);
-    if (target !== null && socket.authorized) this.#entrances.set(String(socket.getPeerCertificate().subject?.CN), target);
+    const place = keyOf(request);
+    const node = socket.authorized ? String(socket.getPeerCertificate().subject?.CN) : "";
+    if (target !== null) this.#refused.delete(refusalKey(node, target));
+    this.#learn(place, target === null ? undefined : { place, target, node });
     return socket.setNoDelay(true);
+  }
+
+  #learn(place: string, route: ProxyRoute | undefined): void {
+    if (isDeepStrictEqual(route, this.#routes.get(place))) return;
+    this.#routes.delete(place);
+    if (route !== undefined) this.#routes.set(place, route);
+    for (const changed of this.#watchers) changed([...this.#routes.values()]);
   }
 
   async #race(request: DialRequest): Promise<Dialed> {
@@ -160,18 +201,34 @@ export class Dialer {
   async #throughProxy({ proxy, host, port, tls, node }: DialRequest, signal: AbortSignal): Promise<Dialed | Error | null> {
     const place: TcpPlace = { host, port };
     // Only a certificate shows that another target still leads to the same host.
-    const learned = tls.rejectUnauthorized === false ? [] : [this.#targets.get(keyOf(place)), this.#entrances.get(node ?? "")];
+    const entrance = [...this.#routes.values()].findLast((route) => route.node === node);
+    const learned = tls.rejectUnauthorized === false ? [] : [this.#routes.get(keyOf(place))?.target, entrance?.target];
     const targets = new Map([...learned.filter((one) => one !== undefined), place].map((one) => [keyOf(one), one]));
     let failure: Error | null = null;
     for (const target of targets.values()) {
       try {
-        const socket = await tunnel(proxy, target, tls, signal);
+        const open = (): Promise<TLSSocket | null> => tunnel(proxy, target, tls, signal);
+        // A join and the search for a manager name no host, and mustn't wait once the proxy's rules are corrected.
+        const socket = await (node === undefined ? open() : this.#unlessRefused(refusalKey(node, target), open));
         if (socket !== null) return { socket, target };
       } catch (error) {
         failure ??= error as Error;
       }
     }
     return failure;
+  }
+
+  /** Repeats the proxy's last refusal until its pause is over. */
+  async #unlessRefused(key: string, open: () => Promise<TLSSocket | null>): Promise<TLSSocket | null> {
+    const last = this.#refused.get(key);
+    if (last !== undefined && performance.now() - last.atMs < last.pauseMs) throw last.error;
+    try {
+      return await open();
+    } catch (error) {
+      const pauseMs = last === undefined ? REFUSED_FIRST_MS : backOff(last.pauseMs, REFUSED_LONGEST_MS);
+      if (error instanceof ProxyRefusal) this.#refused.set(key, { error, atMs: performance.now(), pauseMs });
+      throw error;
+    }
   }
 }
 

@@ -10,6 +10,7 @@ import { bracketed } from "../net/text.ts";
 /** For reaching the proxy, its connection to the server, and the TLS handshake. */
 export const TUNNEL_MS = 5000;
 const HTTPS_PORT = 443;
+const SERVER_ERROR = 500;
 
 /** Follows an error of a daemon without the variable. The CLI can't tell whether the user has it, because sudo removes it. */
 export const PROXY_ADVICE =
@@ -29,6 +30,9 @@ export interface HttpProxy {
   /** Null: the value is malformed. */
   readonly host: string | null;
 }
+
+/** The proxy's rules forbid a connection, so asking again at once is in vain. */
+export class ProxyRefusal extends Error {}
 
 /** Null: the environment names none. As in Node and curl, lower case wins. */
 export function httpProxy(): HttpProxy | null {
@@ -61,7 +65,8 @@ function refusal(status: number, { variable }: HttpProxy, { host, port }: TcpPla
   const target = `${bracketed(host)}:${port}`;
   if (status === 407)
     return `wants a valid user and password (status 407): set ${variable} to http://USER:PASSWORD@HOST:PORT. Only Basic authentication works`;
-  if (status >= 500) return `can't connect to ${target} (status ${status}): check the address, and that its port is open to the proxy`;
+  if (status >= SERVER_ERROR)
+    return `can't connect to ${target} (status ${status}): check the address, and that its port is open to the proxy`;
   const otherPort = port === HTTPS_PORT ? "" : `. If it only allows port ${HTTPS_PORT}, use that port (docs/http-proxy.md)`;
   return `refuses to connect to ${target} (status ${status}): have its administrator allow that${otherPort}`;
 }
@@ -88,6 +93,8 @@ export async function tunnel(proxy: HttpProxy, place: TcpPlace, tls: ConnectionO
     fail(`can't be reached (${reason}): check ${proxy.variable}, and that the proxy is running`);
   const finished = (error: (NodeJS.ErrnoException & { statusCode?: number }) | null, socket: Duplex): void => {
     if (error === null) resolve(socket as TLSSocket);
+    else if (error.statusCode && error.statusCode < SERVER_ERROR)
+      reject(new ProxyRefusal(`The proxy ${proxy.shown} ${refusal(error.statusCode, proxy, place)}`));
     else if (error.statusCode) fail(refusal(error.statusCode, proxy, place));
     else if (socket === toProxy) unreachable(error.code === "ERR_PROXY_TUNNEL" ? "no answer in HTTP" : (error.code ?? error.message));
     else

@@ -15,6 +15,7 @@ import { addressOf, clusterForFile, hostOnLink, onLink, placeOf } from "../suppo
 import { dropOnLink } from "../support/topologies/link-firewall.ts";
 import { LOGIN_PROXY_URL, Office, PASSWORD, PROXY_URL } from "../support/topologies/office.ts";
 import { servers, transfer } from "../support/traffic/traffic.ts";
+import { wording } from "../support/wording.ts";
 
 const SLOW = { timeout: 240_000 };
 /** Indexes on the cluster's link. */
@@ -122,6 +123,27 @@ it("nothing takes the proxy's address for the host's, or raises an alarm", SLOW,
 it("doctor finds no problem, except that the test's network has no DNS server", SLOW, async () => {
   const { stdout } = await desk.host.execute([WEFT, "--socket", desk.socket, "doctor"]);
   expect(stdout.match(/^problem .*/gm), stdout).toEqual(["problem  DNS servers"]);
+  expect(stdout).not.toContain(wording("src/cli/doctor/peer-checks.ts", "but this host works without it"));
+});
+
+it.each([
+  [["status"], `uses TCP, which is slower, because this host goes through the proxy ${LOGIN_PROXY_URL}`],
+  [["status"], `is relayed by a (this host reaches the relay through the proxy ${LOGIN_PROXY_URL})`],
+  [["node", "inspect", "a"], `this host goes through the proxy ${LOGIN_PROXY_URL}`],
+])("%j says: %s", SLOW, async (command, sentence) => {
+  await eventually("it names the proxy", async () => {
+    const { stdout, stderr } = await desk.cli(command);
+    return `${stdout}${stderr}`.replace(/\s+/g, " ").includes(sentence);
+  });
+});
+
+it("after a restart, its first attempt reaches the manager", SLOW, async () => {
+  await desk.killWeft();
+  await desk.start();
+  await reaches(desk, "on-desk", "on-a");
+  await reaches(desk, "on-desk", "on-b");
+  await eventually("it follows the manager", () => desk.log.includes("this host follows a manager"));
+  expect(desk.log).not.toContain(wording("src/cluster/member/session.ts", "the manager is lost"));
 });
 
 it("it reconnects after the proxy, its daemon or the manager has restarted", SLOW, async () => {

@@ -80,8 +80,10 @@ export interface ClusterHost {
   readonly clusterPort: number;
   /** Whether it is in another private network, and the address is its public one. */
   readonly isElsewhere?: boolean;
-  /** Whether it is ready, and this host accepts no connections. Such a host only needs the daemon's connection to a manager. */
+  /** Whether it is ready, and this host accepts no connections or has a proxy. It then only needs the daemon's connection to a manager. */
   readonly isOptional?: boolean;
+  /** The HTTP proxy through which the daemon reaches its manager. Absent: it needs none. */
+  readonly proxy?: string;
 }
 
 export interface Overlay {

@@ -164,7 +164,11 @@ async function membersOf(client: ApiClient, { status, underlay }: InfoResponse__
   const nodes = all.filter(({ name }) => !excused.includes(name));
   const isCallable = (address: string): boolean => underlay.some((own) => isIpv6(own.address) === isIpv6(address));
   const isRoaming = all.some(({ self, roaming }) => self && roaming);
-  const optional = (state: string): Pick<ClusterHost, "isOptional"> => ({ isOptional: isRoaming && state === "ready" });
+  const proxy = cluster?.proxy;
+  const optional = (state: string): Pick<ClusterHost, "isOptional" | "proxy"> => ({
+    isOptional: (isRoaming || Boolean(proxy)) && state === "ready",
+    ...(proxy && { proxy }),
+  });
   const near = nodes.filter(({ self, roaming, elsewhere, way }) => !self && !roaming && !elsewhere && way?.kind !== "relayed");
   const members = near.flatMap(({ name, state, addresses, vxlanPort: port, clusterPort, joinedAt: createdAt }): (Peer & ClusterHost)[] => {
     const address = addresses.find(isCallable);

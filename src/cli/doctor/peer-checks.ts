@@ -165,10 +165,16 @@ async function secondPorts({ info, peers, hosts, hasPlainNetwork }: Answers): Pr
 async function clusterPorts({ hosts }: Answers, host: HostAccess): Promise<Finding[] | null> {
   if (hosts.length === 0) return null;
   const found = await Promise.all(
-    hosts.map(async ({ name, address, clusterPort: port, isElsewhere, isOptional }) => {
+    hosts.map(async ({ name, address, clusterPort: port, isElsewhere, isOptional, proxy }) => {
+      // The daemon doesn't take the direct path, so only its view counts.
+      if (proxy !== undefined && isOptional) return [];
       const reason = await host.connect(address, port);
       if (reason === null) return [];
       const closed = `TCP port ${port} of host ${name} (${address}) can't be reached (${reason})`;
+      if (proxy !== undefined) {
+        const silent = `host ${name} (${address}) answers neither directly (${reason}) nor through the proxy ${proxy}`;
+        return [problem(silent, "check that its daemon is running, and that the proxy connects this host to a manager")];
+      }
       if (isOptional)
         return [note(`${closed}, but this host works without it`, "open it if traffic to that host is relayed, and too slow")];
       const rule = `${isIpv6(address) ? "ip6tables" : "iptables"} -I INPUT -p tcp --dport ${port} -j ACCEPT`;

@@ -37,6 +37,7 @@ import { type AgentOptions, featuresOf, managerOptions, nameOf, ROWS } from "./o
 import { OwnKeys } from "./own-keys.ts";
 import { connectOwn } from "./own-manager.ts";
 import type { ClusterPools } from "./pools.ts";
+import { keepProxyRoutes } from "./proxy-routes.ts";
 import { Publisher } from "./publisher.ts";
 import { Renewal } from "./renewal.ts";
 import { SeenClones } from "./seen-clones.ts";
@@ -90,6 +91,7 @@ export class Agent {
   /** Whether this host follows that manager in the meantime. */
   #followsMovedManager = false;
   #unwatch = (): void => {};
+  readonly #endProxyRoutes: () => void;
   readonly #keys: OwnKeys;
   readonly #renewal: Renewal;
   readonly #search: ManagerSearch;
@@ -137,6 +139,7 @@ export class Agent {
     this.manager = manager;
     this.#copy = copy;
     this.#adjustCopy();
+    this.#endProxyRoutes = keepProxyRoutes(options, keys, replica);
     const servesItself = (): boolean => manager !== null || (this.isManager && replica.cluster?.store !== undefined);
     this.cloneCheck = new CloneCheck({ ...options, keys, replica, servesItself, cleared: events.cleared, held: events.held });
     this.clones = new SeenClones(options.clock);
@@ -273,8 +276,10 @@ export class Agent {
       replica: this.replica,
       managers: () => {
         const own = this.#ownPlaces;
+        // Behind a proxy, the other managers may have no port that it allows.
+        const proxied = managerAddresses(this.replica, this.located).filter((place) => wire.proxy?.proxyTo(place) !== undefined);
         // A manager may have got this host's old address while both were off.
-        const known = new Set([...this.#search.found, ...this.managerAddresses, ...managers, ...this.#formerPlaces]);
+        const known = new Set([...this.#search.found, ...proxied, ...this.managerAddresses, ...managers, ...this.#formerPlaces]);
         const others = [...known].filter((place) => !own.includes(place));
         return this.shared?.manager ? [...this.#moved, ...own, ...others] : others;
       },
@@ -370,6 +375,15 @@ export class Agent {
   get managerAddresses(): readonly string[] {
     const { managers, addresses } = this.membership.self;
     return nearFamilyFirst([...new Set([...managerAddresses(this.replica, this.located), ...managers, ...this.#search.found])], addresses);
+  }
+
+  /** The HTTP proxy through which this host has last reached a manager. Undefined: it needed none. */
+  get proxy(): string | undefined {
+    const { proxy } = this.#options.wire;
+    const follows = this.session?.follows;
+    if (proxy === undefined) return undefined;
+    const places = follows ? [follows] : managerAddresses(this.replica, this.located);
+    return places.map(proxy.proxyTo).find((url) => url !== undefined);
   }
 
   /** Reports whether this host serves the cluster or stands by. */
@@ -500,6 +514,8 @@ export class Agent {
       },
       paths: () => this.#host?.paths() ?? new Map(),
       onPathMtus: () => this.#host?.pathMtusChanged?.(),
+      proxy: () => this.proxy,
+      proxyTo: (place) => this.#options.wire.proxy?.proxyTo(place),
       mayBeClone: () => !this.cloneCheck.isSure,
       isUntried: (node) => this.#host?.isUntried(node) === true,
       changed: (node, state) => this.#host?.nodeEvent(state, node),
@@ -628,6 +644,7 @@ export class Agent {
   async stop(): Promise<void> {
     this.cloneCheck.end();
     this.#unwatch();
+    this.#endProxyRoutes();
     this.locating?.end();
     await this.#announcements?.end();
     await this.#comparisons?.end();

@@ -33,6 +33,8 @@ const self = z.object({
   managers: z.array(z.string()),
   /** The DNS names by which it has joined: "db-1.example:7946". They may still lead to a manager when its address has changed. */
   managerNames: z.array(z.string()).optional(),
+  /** How it has last reached other hosts through its HTTP proxy: see proxy-routes.ts. */
+  proxyRoutes: z.array(z.object({ place: z.string(), target: z.object({ host: z.string(), port: z.int() }), node: z.string() })).optional(),
   /** How often this host has started as a member. Stored before its first use, so a restart outbids old claims about the host. */
   life: z.int().min(0),
   /** Random numbers of the latest starts. Managers use them to tell this host from another one with a copy of its state directory. */

@@ -15,7 +15,7 @@ import { isRoamingAddress } from "../../net/roaming-address.ts";
 import { encodeRecord, recordsIn } from "../../net/stream-records.ts";
 import type { Identity } from "../../trust/credentials.ts";
 import type { NodeState } from "../admin.ts";
-import { type HostPath, type HostWithPath, LACKS_DISK, leads, pathWarnings } from "../host-path.ts";
+import { type HostPath, type HostWithPath, LACKS_DISK, leads, pathWarnings, throughProxy } from "../host-path.ts";
 import { type Hearsay, NO_HEARSAY } from "../manager/expiry.ts";
 import { areApart, isLost, placesOf } from "../node-places.ts";
 import { newsMs } from "../protocol.ts";
@@ -49,6 +49,10 @@ export interface LivenessOptions {
   readonly paths: () => ReadonlyMap<NodeId, HostPath>;
   /** Reports whether encrypted traffic hasn't looked for a path to the host, because the two share no network. */
   readonly isUntried: (node: NodeId) => boolean;
+  /** Returns the HTTP proxy that this host needs for its manager, if any. */
+  readonly proxy: () => string | undefined;
+  /** The same for a place. */
+  readonly proxyTo: (place: string) => string | undefined;
   /** Called when a host's state has changed. */
   readonly changed: (node: NodeRow, state: NodeState) => void;
 }
@@ -302,7 +306,24 @@ export class Liveness {
     const node = this.#byNumber.get(member.number);
     if (paths.size === 0 || node === undefined || member.state === "dead" || this.#isUnheard(member, paths)) return undefined;
     const path = paths.get(node.id);
-    return node.lacksDisk && path?.kind === "none" ? LACKS_DISK : path;
+    return node.lacksDisk && path?.kind === "none" ? LACKS_DISK : path && this.#withProxy(node, path);
+  }
+
+  /** Adds the HTTP proxy that the path takes, or that it would need. */
+  #withProxy(node: NodeRow, path: HostPath): HostPath {
+    const proxy =
+      path.kind === "none" ? this.#options.proxy() : path.overTcp && this.#proxyTo(path.kind === "relayed" ? path.by : node.name);
+    return proxy === undefined ? path : throughProxy(path, proxy);
+  }
+
+  #proxyTo(name: string): string | undefined {
+    const node = this.#byNumber.values().find((one) => one.name === name);
+    return (
+      node &&
+      placesOf(node, this.#self)
+        .map(this.#options.proxyTo)
+        .find((url) => url !== undefined)
+    );
   }
 
   /** Where encrypted traffic hasn't tried its path yet, probes decide, as without encrypted networks. */
@@ -351,7 +372,7 @@ export class Liveness {
       if (host === undefined || state === "dead") return [];
       const path = paths.get(host.id);
       const tcpCause = path?.kind === "direct" ? path.tcpCause : undefined;
-      return tcpCause === undefined && !hasGossip ? [] : { host, tcpCause, hasGossip };
+      return tcpCause === undefined && !hasGossip ? [] : { host, tcpCause, hasGossip, proxy: this.#proxyTo(host.name) };
     });
   }
 

@@ -15,6 +15,8 @@ export interface TcpFallbackUse {
   readonly tcpCause: TcpCause | undefined;
   /** Whether failure detection does. */
   readonly hasGossip: boolean;
+  /** The HTTP proxy that connections to the host need. */
+  readonly proxy?: string | undefined;
 }
 
 /** Reports whether a user can open the host's ports. A laptop can't change the network that it is in. */
@@ -25,22 +27,23 @@ const toAllow = (ports: readonly number[]): Phrase =>
 
 /** Returns one note for each group of hosts with the same reason. `roams`: whether this host has joined with --roaming. */
 export function tcpFallbackNotes(self: NodeRow, roams: boolean, uses: readonly TcpFallbackUse[]): Diagnostic[] {
-  const noted = uses.flatMap(({ host, tcpCause, hasGossip }) => {
-    const isFixable = !roams && isServer(self) && isServer(host);
+  const noted = uses.flatMap(({ host, tcpCause, hasGossip, proxy }) => {
+    const isBehindProxy = proxy !== undefined && tcpCause === "blocked";
+    const isFixable = !isBehindProxy && !roams && isServer(self) && isServer(host);
     // A busy host loses a round now and then, and the pair is back on UDP a few seconds later.
     const cause = tcpCause === "untested" ? undefined : tcpCause;
     const gossipPorts = hasGossip && isFixable ? [...new Set([self.clusterPort, host.clusterPort])] : [];
     const ports = [...(cause === "blocked" && isFixable ? [ESP_UDP_PORT] : []), ...gossipPorts];
-    return cause === undefined && ports.length === 0 ? [] : { name: host.name, cause, ports };
+    return cause === undefined && ports.length === 0 ? [] : { name: host.name, reason: tcpReason({ tcpCause: cause, proxy }), ports };
   });
   // The first host is the note's subject, which users accept and monitors track.
   noted.sort((one, other) => compareText(one.name, other.name));
-  return Array.from(Map.groupBy(noted, ({ cause, ports }) => `${cause} ${ports}`).values(), (hosts) => {
-    const { name, cause, ports } = hosts[0]!;
+  return Array.from(Map.groupBy(noted, ({ reason, ports }) => `${reason} ${ports}`).values(), (hosts) => {
+    const { name, reason, ports } = hosts[0]!;
     const text =
-      cause === undefined
+      reason === ""
         ? `failure detection with ${namesOf(hosts)} uses TCP, because its pings over UDP get no answer`
-        : `encrypted traffic with ${namesOf(hosts)} uses TCP, which is slower, because ${tcpReason({ tcpCause: cause })}`;
+        : `encrypted traffic with ${namesOf(hosts)} uses TCP, which is slower, because ${reason}`;
     const note = diagnostic("traffic-over-tcp", name);
     return ports.length === 0 ? note`${text}` : note`${text}: ${toAllow(ports)}`;
   });

@@ -2,7 +2,7 @@
 // and users.
 import { beforeEach, describe, expect, it } from "vitest";
 import { relayNames } from "../../../src/api/trace.ts";
-import { pathNotes, pathWarnings } from "../../../src/cluster/host-path.ts";
+import { pathNotes, pathWarnings, throughProxy } from "../../../src/cluster/host-path.ts";
 import { absenceWarnings } from "../../../src/cluster/member/absence.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
@@ -157,4 +157,11 @@ it("name the disk, and not a firewall, if a host that can't write has no keys", 
   office!.keys.take("240.0.0.2", { kind: "none", reason: "it doesn't answer", shut: "there" });
   await cluster.compare();
   expect(sentences(office!.host.cluster!.status().warnings)).toEqual([expect.stringMatching(/reach host2 \(it can't write to its disk\)/)]);
+});
+
+it("names the proxy of a host without a path, and no UDP port", () => {
+  const path = throughProxy({ kind: "none", reason: "no relay answers this host", shut: "here" }, "http://proxy.test:3128");
+  expect(sentences(pathWarnings([{ name: "db", path }]))).toEqual([
+    "encrypted networks can't reach db (no relay answers this host): check that the proxy http://proxy.test:3128 connects this host to a manager, and run `weft status` on the other host",
+  ]);
 });

@@ -12,6 +12,7 @@ import { connectStream } from "../../../../src/api/hosts/stream-tls.ts";
 import type { PeerAnswers } from "../../../../src/cluster/wire.ts";
 import { createAuthority, createNodeKey, issueCertificate } from "../../../../src/trust/authority.ts";
 import type { Identity } from "../../../../src/trust/credentials.ts";
+import { hostDialer } from "../../../../src/trust/dialer.ts";
 import { fetchAuthority } from "../../../../src/trust/fetch-authority.ts";
 import { INTERCEPTION_ADVICE, PROXY_ADVICE } from "../../../../src/trust/http-proxy.ts";
 import { FAR_HOST, FakeProxy } from "../../../support/fakes/http-proxy.ts";
@@ -138,6 +139,63 @@ it("reaches a host at the forwarded port where it has answered before", async ()
   expect(await echo()).toBe("hello");
   await ping();
   expect(new Set(proxy.requests)).toEqual(new Set([`${FAR_HOST}:${forwarded}`]));
+});
+
+it("takes a stored route at once", async () => {
+  proxy.direct = "hangs";
+  const own = `${FAR_HOST}:7946`;
+  onTestFinished(hostDialer.watch([{ place: own, target: { host: FAR_HOST, port }, node: manager }], () => {}));
+  // A head start would never end.
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const stream = connectStream(own, member, manager, "esp");
+  stream.write("hello");
+  await vi.advanceTimersByTimeAsync(0);
+  expect(await text(stream)).toBe("hello");
+  expect(proxy.requests).toEqual([`${FAR_HOST}:${port}`]);
+});
+
+it("reports a route once, so that it can be stored", async () => {
+  const changed = vi.fn();
+  onTestFinished(hostDialer.watch([], changed));
+  changed.mockClear();
+  await ping();
+  await echo();
+  const route = { place: `${FAR_HOST}:${port}`, target: { host: FAR_HOST, port }, node: manager };
+  expect(changed).toHaveBeenCalledExactlyOnceWith(expect.arrayContaining([route]));
+});
+
+describe("after a refusal", () => {
+  beforeEach(async () => {
+    vi.useFakeTimers({ toFake: ["performance"] });
+    proxy.refuse = () => 403;
+    await expect(echo()).rejects.toThrow("status 403");
+    return () => void vi.useRealTimers();
+  });
+
+  it("asks the proxy less and less often", async () => {
+    const asked: number[] = [];
+    for (let seconds = 5; seconds <= 80; seconds += 5) {
+      vi.advanceTimersByTime(5000);
+      proxy.requests.length = 0;
+      await expect(echo()).rejects.toThrow("status 403");
+      if (proxy.requests.length > 0) asked.push(seconds);
+    }
+    expect(asked).toEqual([10, 30, 70]);
+  });
+
+  it("still looks for a manager, and that ends the pause", async () => {
+    proxy.refuse = () => null;
+    await ping();
+    expect(await echo()).toBe("hello");
+  });
+});
+
+it("asks again at once for a host that was only down", async () => {
+  proxy.refuse = () => 503;
+  await expect(echo()).rejects.toThrow("status 503");
+  proxy.refuse = () => null;
+  expect(await echo()).toBe("hello");
 });
 
 it("refuses another host behind the proxy", async () => {

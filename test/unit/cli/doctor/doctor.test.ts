@@ -486,6 +486,14 @@ describe("checks of peers", () => {
     expect(await found("cluster's port", on({ connect: async () => "ETIMEDOUT" }, { hosts }))).toEqual([expect.stringMatching(/^note: /)]);
   });
 
+  it.each([
+    ["a ready host is fine", true, []],
+    ["a silent host names it", false, [expect.stringContaining("nor through the proxy http://proxy.test:3128")]],
+  ])("cluster's port: behind a proxy, %s", async (_, isOptional, findings) => {
+    const hosts = [{ name: "db", address: PEER, clusterPort: 7946, isOptional, proxy: "http://proxy.test:3128" }];
+    expect(await found("cluster's port", on({ connect: async () => "ETIMEDOUT" }, { hosts }))).toEqual(findings);
+  });
+
   it("port of this host: a firewall is named once, and for the peers of overlays without encryption only", async () => {
     const asked: string[] = [];
     const shutPort = async ({ from, to, port, only }: { from: string; to: string; port: number; only?: string }) => {

@@ -28,6 +28,11 @@ it.each<[string, Partial<TcpFallbackUse>, string[]]>([
     { hasGossip: true },
     [`failure detection with b uses TCP, because its pings over UDP get no answer: allow UDP port 7946 ${WHERE}`],
   ],
+  [
+    "the proxy instead of ports",
+    { tcpCause: "blocked", hasGossip: true, proxy: "http://proxy.test:3128" },
+    ["encrypted traffic with b uses TCP, which is slower, because this host goes through the proxy http://proxy.test:3128"],
+  ],
   ["no remedy for a laptop", { host: laptop, tcpCause: "blocked", hasGossip: true }, [`encrypted traffic with laptop ${BLOCKED}`]],
   ["nothing about a laptop's failure detection", { host: laptop, hasGossip: true }, []],
   ["nothing after one lost round", { tcpCause: "untested" }, []],
