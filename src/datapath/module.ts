@@ -7,7 +7,7 @@
 // TurboFan would need 0.35 s of CPU time for the whole module, and Node can't store the result. After a crash, traffic would wait for that.
 // The engine would then be about 3 % faster, but it only takes a tenth of a packet's time.
 //
-// The flag for this applies to the whole process, so it is restored afterwards. While it is set, V8 refuses compiled code: that of Node's
+// The flags for this apply to the whole process, so they are restored afterwards. Meanwhile, V8 refuses compiled code: that of Node's
 // modules, which workers load on start, and the code that this process leaves for the next one (bin/start.cjs). So the compilation is
 // synchronous.
 //
@@ -22,6 +22,10 @@ import { OutOfMemory } from "../base/address-space.ts";
 import { unavailable, WeftError } from "../base/errors.ts";
 import type { EngineExports } from "./engine.ts";
 
+/** How many bytes of a function run before V8 optimises it. With V8's own value, requests are slower for many seconds. */
+const TIERING_BUDGET = 500_000;
+const V8_TIERING_BUDGET = 13_000_000;
+
 /** Compiles all functions of the engine in this file. Throws UNAVAILABLE if it can't be read. */
 export function compileEngine(path: string): WebAssembly.Module {
   let bytes: Buffer<ArrayBuffer>;
@@ -30,11 +34,11 @@ export function compileEngine(path: string): WebAssembly.Module {
   } catch (error) {
     throw new WeftError("UNAVAILABLE", `cannot read the engine ${path}: build it with \`npm run build\``, { cause: error });
   }
-  v8.setFlagsFromString("--no-wasm-lazy-compilation");
+  v8.setFlagsFromString(`--no-wasm-lazy-compilation --wasm-tiering-budget=${TIERING_BUDGET}`);
   try {
     return new WebAssembly.Module(bytes);
   } finally {
-    v8.setFlagsFromString("--wasm-lazy-compilation");
+    v8.setFlagsFromString(`--wasm-lazy-compilation --wasm-tiering-budget=${V8_TIERING_BUDGET}`);
   }
 }
 
