@@ -131,7 +131,7 @@ async function killedAtEachStep(wanted: Operation): Promise<void> {
     const acknowledged = await fate.strike(daemon, fatal, find()[2]);
     const found = await inventory();
     const where = `killed before ${calls[fatal]}, call ${fatal} of ${calls}`;
-    if (acknowledged) expect(found, where).toBe(after);
-    else expect([before, after], where).toContain(found);
+    // A comparison with one of the two shows the difference.
+    expect(found, where).toBe(acknowledged || found === after ? after : before);
   }
 }
