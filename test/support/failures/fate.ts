@@ -1,5 +1,5 @@
 // Selects the system call at which a daemon is killed, by the file for fatal-native.cjs, and reads which calls it made.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ROOT } from "../../../src/base/paths.ts";
@@ -40,8 +40,10 @@ export class Fate {
     return acknowledged;
   }
 
+  /** The file appears whole, because the daemon reads it at any time, and would take an empty one for the number 0. */
   decide(fatal: number): void {
-    writeFileSync(this.#file, `${fatal}\n`);
+    writeFileSync(`${this.#file}.new`, `${fatal}\n`);
+    renameSync(`${this.#file}.new`, this.#file);
   }
 
   revoke(): void {
