@@ -19,7 +19,10 @@ import { wording } from "../support/wording.ts";
 
 const SLOW = { timeout: 240_000 };
 /** Indexes on the cluster's link. */
-const [PROXY, SERVER, SECOND_ADDRESS, NOBODY] = [2, 3, 8, 20];
+const PROXY = 2;
+const SERVER = 3;
+const SECOND_ADDRESS = 8;
+const NOBODY = 20;
 const ENTRANCE = `${placeOf(SECOND_ADDRESS)}:443`;
 const IP = isIpv6(addressOf(0)) ? "ip6" : "ip";
 let a: Daemon;

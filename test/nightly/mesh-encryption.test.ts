@@ -80,7 +80,9 @@ async function plainService(manager: Daemon, worker: Daemon, client: Host): Prom
 
 it("keeps open connections when a host behind a NAT joins during the upgrade, and lets a host catch up that had crashed", async () => {
   const cluster = await clusterHosts(lab, 0);
-  const [a, b, c] = [await released(cluster.link, 0), await released(cluster.link, 1), await released(cluster.link, 2)];
+  const a = await released(cluster.link, 0);
+  const b = await released(cluster.link, 1);
+  const c = await released(cluster.link, 2);
   await join({ link: cluster.link, hosts: [a.host, b.host, c.host], daemons: [a, b, c] });
   const client = await hostOnLink(lab, cluster.link, 9, "client");
   await lab.background(await plainService(a, b, client), [...PYTHON, SERVER, "81"]).until(/serving/);
@@ -128,7 +130,8 @@ it("keeps front doors open through the upgrade, and lets a host behind a NAT pas
   // The laptop's visitor is a program on the laptop itself, which private domains only admit with this setting.
   const args = ["--set", 'door.private=["local","127.0.0.1"]'];
   const env = { PATH: `${doors.pathOf(0)}:${process.env.PATH}` };
-  const [a, b] = [await released(link, 1, { args, env }), await released(link, 2)];
+  const a = await released(link, 1, { args, env });
+  const b = await released(link, 2);
   await a.must("cluster", "init", "--advertise-address", addressOf(1));
   await b.must("cluster", "join", "--token", await a.must("cluster", "token", "worker", "-q"), addressOf(1));
   // Otherwise, the third network would get the laptop's subnet.

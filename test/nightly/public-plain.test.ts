@@ -6,7 +6,8 @@ import { type Host, Lab } from "../support/hosts.ts";
 import { clusterHosts, hostOnLink } from "../support/topologies/cluster-hosts.ts";
 import { LinkCapture } from "../support/traffic/link-capture.ts";
 
-const [A, B] = ["100.0.0.1", "100.0.0.2"];
+const A = "100.0.0.1";
+const B = "100.0.0.2";
 const SECRET = "top-secret";
 
 const lab = new Lab();

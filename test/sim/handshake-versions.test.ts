@@ -127,7 +127,8 @@ describe.each(LAYOUTS)("a relay, and twice %s", (_, add, withinS) => {
 
 it("pads no probe towards the previous release, and doesn't shrink its packets", async () => {
   const cluster = new Cluster(1);
-  const [upgraded, previous] = [await cluster.server(), await cluster.server(false)];
+  const upgraded = await cluster.server();
+  const previous = await cluster.server(false);
   await install(
     cluster,
     previous,

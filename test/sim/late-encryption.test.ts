@@ -13,7 +13,10 @@ import { earlierVersion } from "../support/sim/earlier-hosts.ts";
 import { upgradedStore } from "../support/sim/upgraded-store.ts";
 
 const PREVIOUS = await earlierVersion();
-const [MANAGER, WORKER, IDLE, NEWCOMER] = [1, 2, 3, 4];
+const MANAGER = 1;
+const WORKER = 2;
+const IDLE = 3;
+const NEWCOMER = 4;
 const ALL = [MANAGER, WORKER, IDLE];
 const MTU = "com.docker.network.driver.mtu";
 const PEER = "192.0.2.77";

@@ -11,20 +11,20 @@ import type { PlanContext } from "../state/plan-context.ts";
 import { networkDeclaration } from "./networks.ts";
 import { addressesOf, ownStation, remoteStation } from "./policies.ts";
 
-type Records = Pick<
+type StationContext = Pick<
   PlanContext,
   "absent" | "attached" | "cluster" | "declared" | "drivers" | "grandfathering" | "keys" | "state" | "underlay"
 >;
 
 /** One entry for each endpoint. */
-export const placedStations = (context: Records): PlacedStation[] =>
+export const placedStations = (context: StationContext): PlacedStation[] =>
   [...context.state.networks.values()].flatMap((network) => [
     ...stationsHere(context, network),
     ...(context.cluster?.endpointsOf(network.id) ?? []).flatMap((row) => (isOfHost(row) ? [] : stationElsewhere(context, network, row))),
     ...hostStation(context, network),
   ]);
 
-const stationsHere = ({ absent, state }: Records, { id: network }: NetworkRecord): PlacedStation[] =>
+const stationsHere = ({ absent, state }: StationContext, { id: network }: NetworkRecord): PlacedStation[] =>
   state.endpointsOfNetwork(network).flatMap((endpoint) => {
     const sandbox = state.sandboxes.get(endpoint.sandboxId ?? "");
     if (sandbox === undefined) return [];
@@ -38,7 +38,7 @@ const stationsHere = ({ absent, state }: Records, { id: network }: NetworkRecord
   });
 
 /** On overlays, frames have the sender's MAC. On routed networks, packets arrive through the host. */
-function stationElsewhere({ cluster, drivers, state }: Records, network: NetworkRecord, row: EndpointRow): PlacedStation[] {
+function stationElsewhere({ cluster, drivers, state }: StationContext, network: NetworkRecord, row: EndpointRow): PlacedStation[] {
   const driver = drivers.get(network.driver);
   const host = cluster?.node(row.node)?.name;
   if (host === undefined || driver.domain === undefined) return [];
@@ -52,7 +52,7 @@ function stationElsewhere({ cluster, drivers, state }: Records, network: Network
   return [{ station, network: network.id, endpoint: null, isProgram: row.isProgram, elsewhere }];
 }
 
-function hostStation(context: Records, network: NetworkRecord): PlacedStation[] {
+function hostStation(context: StationContext, network: NetworkRecord): PlacedStation[] {
   if (context.declared.isMissing(networkOwner(network.id))) return []; // it couldn't be restored
   const port = networkDeclaration(context, network).ports?.find(({ id }) => id === `${network.id}/gateway`);
   const gateway = port === undefined ? null : domainOf(port);

@@ -9,9 +9,9 @@ import { hostPlaces, reachedAt } from "./other-hosts.ts";
 import { admissiblePeers } from "./peers.ts";
 import { joinsOtherHosts } from "./ranges.ts";
 
-type Records = Pick<PlanContext, "cluster" | "drivers" | "grandfathering" | "keys" | "state" | "underlay">;
+type DeclarationContext = Pick<PlanContext, "cluster" | "drivers" | "grandfathering" | "keys" | "state" | "underlay">;
 
-export function networkDeclaration(context: Records & Pick<PlanContext, "attached">, network: NetworkRecord): Declaration {
+export function networkDeclaration(context: DeclarationContext & Pick<PlanContext, "attached">, network: NetworkRecord): Declaration {
   const driver = context.drivers.get(network.driver);
   const declared = driver.declareNetwork(network, admissiblePeers(context, network));
   const parent = driver.parentOf?.(network);
@@ -28,11 +28,11 @@ export function networkDeclaration(context: Records & Pick<PlanContext, "attache
 }
 
 /** Reports whether each other host has an owner of its own on the network (`hostOwner`). */
-export const hasHostOwners = (context: Pick<Records, "drivers">, network: NetworkRecord): boolean =>
+export const hasHostOwners = (context: Pick<DeclarationContext, "drivers">, network: NetworkRecord): boolean =>
   joinsOtherHosts(context, network) && context.drivers.get(network.driver).declareOtherHost !== undefined;
 
 /** What such a network needs to reach this one of the other hosts. */
-export function otherHostDeclaration(context: Records, id: Id, host: NodeId): Declaration | null {
+export function otherHostDeclaration(context: DeclarationContext, id: Id, host: NodeId): Declaration | null {
   const [network, node] = [context.state.networks.get(id), context.cluster?.otherNode(host)];
   if (network === undefined || node === undefined || ownNode(context, network) === undefined) return null;
   const address = reachedAt(context, network, node);
@@ -43,7 +43,7 @@ export function otherHostDeclaration(context: Records, id: Id, host: NodeId): De
 /**
  * This host among those that the network joins. Undefined: it isn't among them, like a node of Kubernetes that kubelet hasn't registered.
  */
-export function ownNode(context: Records, network: NetworkRecord): ReachedHost | undefined {
+export function ownNode(context: DeclarationContext, network: NetworkRecord): ReachedHost | undefined {
   const { cluster } = context;
   return joinsOtherHosts(context, network) && cluster?.self ? cluster.node(cluster.self.id) : undefined;
 }

@@ -12,15 +12,15 @@ import type { ViewContext } from "../state/context.ts";
 
 export const INGRESS_NETWORK = "ingress";
 
-type Records = Pick<ViewContext, "cluster" | "state">;
+type OverlayContext = Pick<ViewContext, "cluster" | "state">;
 
-export function allHosts({ cluster }: Pick<Records, "cluster">): readonly NodeRow[] {
+export function allHosts({ cluster }: Pick<OverlayContext, "cluster">): readonly NodeRow[] {
   const self = cluster?.node(cluster.self?.id ?? "");
   return self === undefined ? [] : [self, ...cluster!.otherNodes()];
 }
 
 /** Reports whether plain traffic wouldn't reach all hosts, or might cross the internet. */
-function areHostsFar(context: Pick<Records, "cluster">): boolean {
+function areHostsFar(context: Pick<OverlayContext, "cluster">): boolean {
   const hosts = allHosts(context);
   if (hosts.some(({ addresses }) => addresses.some(isGlobalAddress))) return true;
   // Only encrypted traffic is relayed between a host without IPv4 and one without IPv6.
@@ -29,18 +29,18 @@ function areHostsFar(context: Pick<Records, "cluster">): boolean {
 }
 
 /** Reports whether one of the service's own networks is encrypted. */
-export const isOnEncrypted = (context: Pick<Records, "state">, { id }: ServiceRecord): boolean =>
+export const isOnEncrypted = (context: Pick<OverlayContext, "state">, { id }: ServiceRecord): boolean =>
   context.state.endpointsOfService(id).some(({ networkId, service }) => {
     const network = context.state.networks.get(networkId);
     return !service?.entrance && network !== undefined && isEncrypted(network);
   });
 
 /** Reports whether clients of a service on an encrypted network come through `ingress`. */
-const leadsToEncrypted = (context: Records): boolean =>
+const leadsToEncrypted = (context: OverlayContext): boolean =>
   [...context.state.services.values()].some(
     (one) => one.cluster && (one.ports.length > 0 || hasDomains(one)) && isOnEncrypted(context, one),
   );
 
 /** Reports whether the network is one of Weft's own, and can't wait until all hosts are ready for its encryption. */
-export const lacksEncryption = (context: Records, network: NetworkRecord): boolean =>
+export const lacksEncryption = (context: OverlayContext, network: NetworkRecord): boolean =>
   isOwnOverlay(network) && !isEncrypted(network) && (areHostsFar(context) || (isMesh(network) && leadsToEncrypted(context)));
