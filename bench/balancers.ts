@@ -92,12 +92,12 @@ async function byHaproxy(ground: Ground): Promise<Subject> {
 }
 
 /** Starts haproxy in a namespace, and returns its pid. */
-export function startHaproxy(lab: Lab, short: string, lines: string[]): number {
+export function startHaproxy(lab: Lab, short: string, lines: string[], namespacePath: string = lab.namespacePath(short)): number {
   const folder = join(lab.folder, short);
   mkdirSync(folder, { recursive: true });
   const path = join(folder, "haproxy.cfg");
   writeFileSync(path, `${["global", "  maxconn 4000", "  nbthread 1", ...lines].join("\n")}\n`);
-  return lab.start(lab.namespacePath(short), ["haproxy", "-db", "-f", path], { log: join(folder, "haproxy.log") });
+  return lab.start(namespacePath, ["haproxy", "-db", "-f", path], { log: join(folder, "haproxy.log") });
 }
 
 /** Creates all balancers, with a small HTTP server behind each. */
@@ -107,9 +107,9 @@ export async function balancerSubjects(ground: Ground): Promise<Subject[]> {
   return subjects;
 }
 
-/** Starts the small HTTP server in a namespace. */
-export function serveHttp(lab: Lab, short: string): void {
+/** Starts the small HTTP server in a namespace, by default the lab's of that name. */
+export function serveHttp(lab: Lab, short: string, namespacePath?: string): void {
   const answer = '  http-request return status 200 content-type text/plain string "ok"';
   const settings = ["defaults", "  mode http", "  option httpclose", "  timeout client 5s", "  timeout server 5s", "  timeout connect 5s"];
-  startHaproxy(lab, short, [...settings, "frontend web", `  bind :${HTTP_PORT}`, `  bind :${DIRECT_PORT}`, answer]);
+  startHaproxy(lab, short, [...settings, "frontend web", `  bind :${HTTP_PORT}`, `  bind :${DIRECT_PORT}`, answer], namespacePath);
 }

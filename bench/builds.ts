@@ -1,5 +1,5 @@
-// How does this build compare with others, between two hosts? WEFT_OTHER names commits or built checkouts, with commas between them. All
-// daemons run at the same time, with default settings. In each round, all builds and the kernel's plain VXLAN take turns in random order.
+// How does this build compare with others, between two hosts? WEFT_OTHER names commits or built checkouts, with commas between them. Each
+// is a cluster with default settings. In each round, all builds and the kernel's plain VXLAN take turns in random order.
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { optimisedCheckout } from "../test/support/packages/earlier.ts";
@@ -9,7 +9,7 @@ import { measure as roundTrips } from "./rtt.ts";
 import { newConnections } from "./service.ts";
 import { throughput } from "./tcp.ts";
 import { soon } from "./time.ts";
-import { kernelOverlay, lab, type Subject, startDaemon, weftPair } from "./topology.ts";
+import { kernelOverlay, lab, type Subject, startDefaultDaemon, weftPair } from "./topology.ts";
 
 export const OTHERS = process.env.WEFT_OTHER?.split(",") ?? [];
 const [OWN, KERNEL] = ["this build", "kernel, unencrypted"];
@@ -35,8 +35,9 @@ async function prepare() {
   const paths = new Map<string, Subject[]>([[KERNEL, [await kernelOverlay("ok", "10.225.99", true)]]]);
   serveHttp(lab, "okb1");
   for (const [at, name] of [OWN, ...OTHERS].entries()) {
-    paths.set(name, await weftPair(`o${at}`, `10.225.${at}`, name === OWN ? undefined : checkoutOf(name)));
-    serveHttp(lab, `o${at}b1`);
+    const pair = await weftPair(`o${at}`, `10.225.${at}`, name === OWN ? undefined : checkoutOf(name));
+    paths.set(name, pair);
+    serveHttp(lab, `o${at}b1`, pair[0]!.server);
   }
   // The servers take a moment to listen.
   for (const [plain] of paths.values()) await soon(() => newConnections(plain as Subject, 1));
@@ -50,7 +51,7 @@ async function prepare() {
 async function restartServer(at: number, path: Subject) {
   const daemons = path.daemons as [number, number];
   await lab.end(daemons[1]);
-  daemons[1] = await startDaemon(`o${at}b`, `10.225.${at}.2`);
+  daemons[1] = await startDefaultDaemon(`o${at}b`, `10.225.${at}.2`);
 }
 
 let prepared: ReturnType<typeof prepare> | undefined;

@@ -1,6 +1,6 @@
-// What does an application notice of a database on a second host? PostgreSQL and redis, over Weft's encrypted overlay, wireguard-go, and
-// the kernel's plain VXLAN. With Weft and VXLAN, clients and servers are in namespaces with veths, like containers. wireguard-go's are on
-// the hosts themselves, which saves it a bridge.
+// What does an application notice of a database on a second host? PostgreSQL and redis, over a cluster's default overlay, Tailscale's
+// wireguard-go, and the kernel's plain VXLAN. With Weft and VXLAN, clients and servers are in namespaces with veths, like containers.
+// wireguard-go's are on the hosts themselves, which saves it a bridge.
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,8 +9,8 @@ import { makeOnce } from "../scripts/make-once.mjs";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 import { unpack, withDependencies } from "../test/support/oracle/packages.ts";
 import { soon } from "./time.ts";
-import { at, ip, kernelOverlay, lab, twoHosts, weftPair } from "./topology.ts";
-import { tunnelSubjects } from "./tunnels.ts";
+import { defaultCluster, kernelOverlay, lab } from "./topology.ts";
+import { tunnelPair } from "./tunnels.ts";
 
 export const subjects = ["Weft, encrypted", "with wireguard-go", "plain VXLAN"];
 export const isShuffled = true;
@@ -38,10 +38,9 @@ async function programs() {
 
 async function prepare() {
   const env = await programs();
-  const [, weft] = await weftPair("db", "10.236.0");
-  const [wireguard] = await tunnelSubjects({ lab, twoHosts, ip, at }, "wireguard-go");
-  if (weft === undefined || wireguard === undefined) throw new StepError("this benchmark needs wireguard-go: install it, or Go");
-  const paths = [weft, wireguard, await kernelOverlay("dk", "10.237.0", true)];
+  const overlay = await defaultCluster("db", "10.236.0");
+  const wireguard = await tunnelPair("Tailscale's wireguard-go", "dw", "10.219.0");
+  const paths = [await overlay("bench"), wireguard, await kernelOverlay("dk", "10.237.0", true)];
   const folder = mkdtempSync(join(tmpdir(), "weft-databases-"));
   process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
   chmodSync(folder, 0o755);

@@ -1,7 +1,5 @@
 // How close is each common path to the kernel's counterpart? Each subject has only the figures that matter for it, so that a round is
 // short and many rounds are affordable. The hosts are a cluster with default settings.
-//
-// A plain NIC is a veth that segments neither TCP, UDP nor tunnels, and whose receiver merges segments (GRO), as in most clouds.
 import { inNamespace } from "../scripts/lab/netns.ts";
 import { run, StepError } from "../scripts/steps.mjs";
 import { serveHttp } from "./balancers.ts";
@@ -11,8 +9,7 @@ import { measure as roundTrips } from "./rtt.ts";
 import { newConnections } from "./service.ts";
 import { median } from "./statistics.ts";
 import { throughput } from "./tcp.ts";
-import { soon } from "./time.ts";
-import { kernelBridge, kernelOverlay, lab, namespace, type Subject, startCluster, twoHosts, weft } from "./topology.ts";
+import { defaultCluster, kernelBridge, kernelOverlay, lab, PLAIN, type Subject, usePlainNics } from "./topology.ts";
 
 export const rounds = 15;
 export const isShuffled = true;
@@ -42,47 +39,14 @@ export const PATHS: Record<string, Partial<Record<Metric, number | null>>> = {
 export const kernelOf = (path: string): string => `kernel: ${path === "encrypted" ? "overlay" : path}`;
 export const subjects = [...new Set(Object.keys(PATHS).flatMap((path) => [path, kernelOf(path)]))];
 
-const SEGMENTATION = ["tso", "tx-udp-segmentation", "tx-udp_tnl-segmentation", "tx-udp_tnl-csum-segmentation", "tx-gso-list"];
-
-/**
- * A veth only merges what comes from a device without TSO.
- * @param prefix of both hosts
- */
-async function usePlainNics(prefix: string) {
-  const features = [...SEGMENTATION.flatMap((feature) => [feature, "off"]), "gro", "on"];
-  for (const side of ["a", "b"]) await lab.run(prefix + side, ["ethtool", "-K", "underlay", ...features]);
-}
-
-const PLAIN = ["--opt", "encrypted=false"];
-
-/** Creates a cluster of two hosts. Returns a function that creates an overlay, with a client on the first host. */
-async function cluster(prefix: string, net: string) {
-  const a = `${prefix}a`;
-  await twoHosts(prefix, net);
-  const daemons = await startCluster(prefix, net);
-  return async (name: string, serverHost: string, options: string[]): Promise<Subject> => {
-    await weft(a, ["network", "create", "-d", "overlay", ...options, name]);
-    const [client, server] = [`${name}-client`, `${name}-server`];
-    for (const [host, box] of [
-      [a, client],
-      [prefix + serverHost, server],
-    ] as const) {
-      await namespace(box);
-      await soon(() => weft(host, ["sandbox", "create", "--netns", lab.namespacePath(box), "--network", name, box]));
-    }
-    const address = JSON.parse(await weft(prefix + serverHost, ["sandbox", "inspect", server]))[0].NetworkSettings.Networks[name].IPAddress;
-    await soon(() => lab.run(client, ["ping", "-c1", "-W1", address]));
-    return { key: name, title: name, client: lab.namespacePath(client), server: lab.namespacePath(server), address, daemons };
-  };
-}
-
 async function prepare(): Promise<Record<string, Subject | undefined>> {
-  const [overlay, overlayOnPlainNics] = [await cluster("f", "10.230.0"), await cluster("g", "10.231.0")];
+  const overlay = await defaultCluster("f", "10.230.0");
+  const overlayOnPlainNics = await defaultCluster("g", "10.231.0");
   const [routed, meshed] = [await routes.paths(), await mesh.paths()];
   const all = {
-    overlay: await overlay("open", "b", PLAIN),
+    overlay: await overlay("open", PLAIN),
     "kernel: overlay": await kernelOverlay("h", "10.232.0", true),
-    "plain NIC": await overlayOnPlainNics("cloud", "b", PLAIN),
+    "plain NIC": await overlayOnPlainNics("cloud", PLAIN),
     "kernel: plain NIC": await kernelOverlay("i", "10.233.0", true),
     "routed in VXLAN": routed[routes.WRAPPED],
     "kernel: routed in VXLAN": routed[routes.KERNEL_WRAPPED],
@@ -90,12 +54,13 @@ async function prepare(): Promise<Record<string, Subject | undefined>> {
     "kernel: mesh, other host": meshed[mesh.KERNEL_MESH],
     "mesh, member's host": meshed[mesh.STRAIGHT],
     "kernel: mesh, member's host": meshed[mesh.KERNEL_STRAIGHT],
-    "encrypted, one host": await overlay("near", "a", ["--opt", "encrypted"]),
+    "encrypted, one host": await overlay("near", [], "a"),
     "kernel: encrypted, one host": await kernelBridge(),
-    encrypted: await overlay("far", "b", ["--opt", "encrypted"]),
+    encrypted: await overlay("far"),
   };
   for (const prefix of ["g", "i"]) await usePlainNics(prefix);
-  for (const server of ["open-server", "hb1"]) serveHttp(lab, server);
+  serveHttp(lab, "open-server", all.overlay.server);
+  serveHttp(lab, "hb1");
   return all;
 }
 

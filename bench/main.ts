@@ -8,7 +8,7 @@ const PACKAGES = {
   ...BENCH_PACKAGES,
   ...BALANCER_PACKAGES,
   "bind9-dnsutils": "dig", // outage
-  openssl: "openssl", // outage, encrypted
+  openssl: "openssl", // outage
   "openssh-client": "ssh", // forward
   passt: "pasta", // rootless
   "qemu-system-x86": "qemu-system-x86_64", // machines

@@ -62,17 +62,17 @@ import * as slow from "./slow.ts";
 import * as start from "./start.ts";
 import { shuffled } from "./statistics.ts";
 import * as tcp from "./tcp.ts";
-import { tcpFallbackPair } from "./tcp-fallback.ts";
-import { buildSubjects, lab } from "./topology.ts";
-import type { Samples } from "./verdicts.ts";
+import { buildSubjects, KERNEL_SUBJECTS, lab } from "./topology.ts";
+import type { Absences, Samples } from "./verdicts.ts";
 
 // Node reads this file in each process, which takes 50 ms. A daemon started by systemd doesn't have the variable.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 /** Questions about paths between namespaces created by topology.ts. */
-const PATH_QUESTIONS = { tcp, publish, rate, rtt, calls, idle, encrypted, service };
+const PATH_QUESTIONS = { tcp, publish, rate, rtt, calls, idle, service };
 /** Questions that create what they measure. */
 const OWN_QUESTIONS = {
+  encrypted,
   builds,
   databases,
   links,
@@ -123,7 +123,7 @@ export const QUESTIONS = { ...PATH_QUESTIONS, ...OWN_QUESTIONS };
 
 const USAGE = `usage: npm run bench -- [--only ${Object.keys(QUESTIONS).join(",")}] [--subjects TEXT] [--rounds 3] [--seconds 3] [--kernel]
   --only     which benchmarks to run, separated by commas; default: all
-  --subjects only those whose names contain this text, in benchmarks with their own hosts
+  --subjects only those whose names contain this text; can be repeated
   --rounds   how often to measure each subject, in turn with the others; default: 3, 15 for fast-path, and 1 for large clusters
   --seconds  how long a measurement of throughput or round trips takes
   --kernel   measure only the kernel, without Weft`;
@@ -133,7 +133,7 @@ function parse() {
     return parseArgs({
       options: {
         only: { type: "string" },
-        subjects: { type: "string", default: "" },
+        subjects: { type: "string", multiple: true, default: [""] },
         rounds: { type: "string" },
         seconds: { type: "string", default: "3" },
         kernel: { type: "boolean", default: false },
@@ -192,9 +192,16 @@ function machine() {
 
 /**
  * @param titles receives the subjects' titles
- * @param versions receives those of other programs, by subject
+ * @param versions receives those of other programs
+ * @param absences receives the subjects that can't be measured
  */
-async function measureAll(chosen: ReturnType<typeof options>, titles: Record<string, string>, versions: Record<string, string>) {
+async function measureAll(
+  chosen: ReturnType<typeof options>,
+  titles: Record<string, string>,
+  versions: Record<string, string>,
+  absences: Absences,
+) {
+  const isSelected = (subject: string) => chosen.subjects.some((text) => subject.includes(text));
   const samples: Samples = {};
   const started = performance.now();
   const say = (text: string) => console.log(`${dim(`${elapsed(started).padStart(8)}`)}  ${text}`);
@@ -209,19 +216,11 @@ async function measureAll(chosen: ReturnType<typeof options>, titles: Record<str
 
   const overPaths = Object.entries(PATH_QUESTIONS).filter(([key]) => chosen.only.includes(key));
   if (overPaths.length > 0) {
-    const subjects = await step("namespaces, bridges, daemons", () =>
-      buildSubjects({
-        weft: !chosen.kernel,
-        published: !chosen.kernel && chosen.only.includes("publish"),
-        encrypted: !chosen.kernel && chosen.only.includes("encrypted"),
-        services: !chosen.kernel && chosen.only.includes("service"),
-      }),
-    );
-    if (subjects.some(({ key }) => key === "weft-encrypted"))
-      subjects.push(await step("a cluster without UDP", () => tcpFallbackPair("tf", "10.234.0")));
+    const wanted = overPaths
+      .flatMap(([, question]) => question.subjects)
+      .filter((key) => isSelected(key) && (!chosen.kernel || KERNEL_SUBJECTS.includes(key)));
+    const subjects = await step("namespaces, bridges, daemons", () => buildSubjects(wanted));
     for (const subject of subjects) titles[subject.key] = subject.title;
-    for (const { key, version } of subjects) if (version !== undefined) versions[key] = version;
-    if (Object.keys(versions).length > 0) console.log(dim(namesAndValues(versions)));
     for (const [key, question] of overPaths) {
       for (let round = 0; round < chosen.rounds; round += 1) {
         for (const subject of shuffled(subjects.filter((one) => question.subjects.includes(one.key)))) {
@@ -235,10 +234,17 @@ async function measureAll(chosen: ReturnType<typeof options>, titles: Record<str
   if (!chosen.kernel) {
     for (const [key, question] of Object.entries(OWN_QUESTIONS).filter(([name]) => chosen.only.includes(name))) {
       if ("unable" in question && question.unable !== null) say(`${key.padEnd(6)} ${question.unable}`);
+      const selected = question.subjects.filter(isSelected);
+      if ("createSubjects" in question) {
+        const created = await step(`the hosts of ${key}`, () => question.createSubjects(selected));
+        Object.assign(versions, created.versions);
+        absences[key] = created.absences;
+        console.log(dim(namesAndValues(created.versions)));
+      }
+      const present = selected.filter((subject) => absences[key]?.[subject] === undefined);
       for (let round = 0; round < roundsOf(key, chosen); round += 1) {
         // Some benchmarks build on their earlier subjects, and use the order in which they name them.
-        const order = "isShuffled" in question ? shuffled(question.subjects) : question.subjects;
-        for (const subject of order.filter((one) => one.includes(chosen.subjects)))
+        for (const subject of "isShuffled" in question ? shuffled(present) : present)
           await take(key, subject, round, () => question.measure(subject, chosen));
       }
     }
@@ -260,8 +266,9 @@ export async function main(): Promise<number> {
     console.log(dim(namesAndValues(facts)));
     const titles: Record<string, string> = {};
     const versions: Record<string, string> = {};
-    const samples = await measureAll(chosen, titles, versions);
-    const verdicts = print(samples, QUESTIONS, titles);
+    const absences: Absences = {};
+    const samples = await measureAll(chosen, titles, versions, absences);
+    const verdicts = print(samples, QUESTIONS, titles, absences);
     const folder = join(ROOT, "build/bench");
     mkdirSync(folder, { recursive: true });
     const path = join(folder, `${new Date().toISOString().replaceAll(":", "-")}.json`);

@@ -1,5 +1,5 @@
 // The figures that Weft should reach, and other ratios that are printed. verdicts.ts compares the samples with them.
-import { OTHERS } from "./encrypted.ts";
+import * as encrypted from "./encrypted.ts";
 import type { Metric } from "./fast-path.ts";
 import * as fastPath from "./fast-path.ts";
 import { BROADCASTS, QUIET, SCANS } from "./flood.ts";
@@ -13,10 +13,11 @@ import { EMBEDDED, NETSTACK } from "./programs.ts";
 import { HALF, RELAYED } from "./relayed.ts";
 import { PASTA, WEFT } from "./rootless.ts";
 import * as simulatedHosts from "./simulated-hosts.ts";
+import { TUNNEL_NAMES } from "./tunnels.ts";
 
 /**
- * A target for `metric` of `subject`. With `against`, the target applies to the ratio to that subject, or to the best of several (the
- * highest).
+ * A target for `metric` of `subject`. With `against`, the target applies to the ratio to that subject, or to the best of several: the
+ * lowest for a target with `atMost`, and otherwise the highest.
  */
 export interface Target {
   figure: string;
@@ -30,7 +31,26 @@ export interface Target {
 
 export type Limit = Pick<Target, "atLeast" | "atMost">;
 
-const ENCRYPTED: Omit<Target, "figure" | "against"> = { question: "encrypted", metric: "gbps1", subject: "weft-encrypted" };
+/** The figures of an encrypted overlay, each with its target against the best other tunnel. */
+const ENCRYPTED: [name: string, metric: keyof typeof encrypted.metrics, limit: Limit][] = [
+  ["TCP", "gbps1", { atLeast: 3 }],
+  ["CPU time per GB", "machineSecondsPerGb", { atMost: 1 }],
+  ["64-byte datagrams", "overloadKpps", { atLeast: 1.5 }],
+  ["round trip", "p50Us", { atMost: 1 }],
+];
+
+/** Returns the ratio of each of those figures to the best of `others`, on each link. */
+const encryptedAgainst = (title: string, others: string[], hasLimits: boolean): Target[] =>
+  encrypted.LINKS.flatMap((link) =>
+    ENCRYPTED.map(([name, metric, limit]) => ({
+      figure: `${link}: ${name} / ${title}`,
+      question: "encrypted",
+      metric,
+      subject: `${link}: ${encrypted.WEFT}`,
+      against: others.map((other) => `${link}: ${other}`),
+      ...(hasLimits ? limit : {}),
+    })),
+  );
 
 /** Weft against the kernel: ordinary hosts, then hosts where the engine forwards everything. */
 const PATHS: [figure: string, question: string, metric: string, path: string, against: string, weft: Limit, engine: Limit][] = [
@@ -172,11 +192,7 @@ export const TARGETS: Target[] = [
     subject,
     atMost: 50,
   })),
-  { ...ENCRYPTED, figure: "encrypted overlay TCP / our plain overlay", against: "engine-overlay", atLeast: 0.65 },
-  { ...ENCRYPTED, figure: "encrypted overlay TCP / kernel VXLAN with offloads", against: "kernel-vxlan", atLeast: 0.2 },
-  { ...ENCRYPTED, figure: "encrypted overlay TCP / best other tunnel", against: OTHERS, atLeast: 4 },
-  { ...ENCRYPTED, figure: "encrypted 64-byte rate / best other tunnel", metric: "overloadKpps", against: OTHERS, atLeast: 1.5 },
-  { ...ENCRYPTED, figure: "encrypted RTT p50 / our plain overlay", metric: "p50Us", against: "engine-overlay", atMost: 1.2 },
+  ...encryptedAgainst("best other tunnel", TUNNEL_NAMES, true),
   ...[
     { figure: "TCP through a service / to the member itself", metric: "gbps1", against: "direct", atLeast: 0.9 },
     { figure: "64-byte rate through a service / to the member itself", metric: "kpps", against: "direct", atLeast: 0.8 },
@@ -311,11 +327,7 @@ export const RATIOS: Target[] = [
     figure: "new connections of a service / nftables map",
     against: "nftables",
   },
-  ...OTHERS.flatMap((other) => [
-    { ...ENCRYPTED, figure: `encrypted overlay TCP / ${other}`, against: other },
-    { ...ENCRYPTED, figure: `encrypted 64-byte rate / ${other}`, metric: "overloadKpps", against: other },
-    { ...ENCRYPTED, figure: `encrypted RTT p50 / ${other}`, metric: "p50Us", against: other },
-  ]),
+  ...[...TUNNEL_NAMES, encrypted.KERNEL].flatMap((other) => encryptedAgainst(other, [other], false)),
   ...["pg1", "redis1"].map((metric) => ({
     figure: `${metric}: encrypted / plain VXLAN`,
     question: "databases",

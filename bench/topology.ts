@@ -7,14 +7,14 @@
 //
 // Each exists for Weft, with TAPs and a daemon in each host, and for the kernel, with veths, a bridge and VXLAN. The kernel's overlay
 // exists a second time without offloads. It then works on packets of the MTU's size, as with a NIC that can't offload tunnels.
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Lab } from "../scripts/lab/lab.ts";
 import { inNamespace } from "../scripts/lab/netns.ts";
 import { ROOT, run, StepError } from "../scripts/steps.mjs";
 import { balancerSubjects } from "./balancers.ts";
 import { relaySubject } from "./relay.ts";
-import { tunnelSubjects } from "./tunnels.ts";
+import { soon } from "./time.ts";
 
 export interface Subject {
   key: string;
@@ -36,7 +36,6 @@ export interface Subject {
 }
 
 const VNI = 4242;
-const ENCRYPTED_VNI = 4243;
 const OVERLAY_MTU = 1450;
 const KERNEL_VXLAN_PORT = 8472; // a different port, to tell captures of the two apart
 const OFFLOADS = ["tso", "gso", "gro", "tx", "rx", "sg", "tx-udp-segmentation"];
@@ -58,8 +57,7 @@ const SYSCTLS = {
 
 /** Creates a namespace in the lab. */
 export async function namespace(short: string): Promise<void> {
-  await lab.addNamespace(short, SYSCTLS);
-  await useCubic(short);
+  await useCubic(await lab.addNamespace(short, SYSCTLS));
 }
 
 const CONGESTION = "net.ipv4.tcp_congestion_control";
@@ -73,19 +71,19 @@ let allowing = Promise.resolve();
  * host's default is BBR, its timer, which paces each frame, stays. A namespace may only use what the host allows everyone, so cubic is
  * allowed for a moment.
  */
-async function useCubic(short: string) {
-  if ((await at(short, ["sysctl", "-n", CONGESTION])).trim() === "cubic") return;
+async function useCubic(path: string) {
+  if ((await run(inNamespace(path, ["sysctl", "-n", CONGESTION]))).trim() === "cubic") return;
   // Namespaces are also created in parallel. Each would revoke what the next one needs.
-  const turn = allowing.then(() => allowCubic(short));
+  const turn = allowing.then(() => allowCubic(path));
   allowing = turn.catch(() => {});
   await turn;
 }
 
-async function allowCubic(short: string) {
+async function allowCubic(path: string) {
   const allowed = (await run(["sysctl", "-n", ALLOWED])).trim();
   await run(["sysctl", "-qw", `${ALLOWED}=${allowed} cubic`]);
   try {
-    await at(short, ["sysctl", "-qw", `${CONGESTION}=cubic`]);
+    await run(inNamespace(path, ["sysctl", "-qw", `${CONGESTION}=cubic`]));
   } finally {
     await run(["sysctl", "-qw", `${ALLOWED}=${allowed}`]);
   }
@@ -107,6 +105,17 @@ export async function twoHosts(prefix: string, net: string): Promise<void> {
   await veth(a, "underlay", b, "underlay");
   await ip(a, [`address add ${net}.1/24 dev underlay`, "link set underlay up"]);
   await ip(b, [`address add ${net}.2/24 dev underlay`, "link set underlay up"]);
+}
+
+const SEGMENTATION = ["tso", "tx-udp-segmentation", "tx-udp_tnl-segmentation", "tx-udp_tnl-csum-segmentation", "tx-gso-list"];
+
+/**
+ * Makes the link of `twoHosts` a plain NIC, as in most clouds: it segments neither UDP nor tunnels, and its receiver merges segments (GRO).
+ * TSO is off too, because a veth only merges what comes from a device without it.
+ */
+export async function usePlainNics(prefix: string): Promise<void> {
+  const features = [...SEGMENTATION.flatMap((feature) => [feature, "off"]), "gro", "on"];
+  for (const side of ["a", "b"]) await at(prefix + side, ["ethtool", "-K", "underlay", ...features]);
 }
 
 /** Creates a container on the kernel's bridge. */
@@ -174,18 +183,20 @@ export const weft = (host: string, argv: string[]): Promise<string> => run([prog
 export const socketOf = (host: string): string => join(lab.folder, host, "weft.sock");
 
 /**
- * Starts a daemon, and waits until it is ready.
+ * Starts a daemon whose sandboxes get the fast path in the lab's namespaces, as Docker's containers do by default.
  * @param underlay its address, null: none
  * @param more flags
  */
-export async function startDaemon(host: string, underlay: string | null, more: string[] = []): Promise<number> {
+export const startDaemon = (host: string, underlay: string | null, more: string[] = []): Promise<number> =>
+  startDefaultDaemon(host, underlay, [...more, "--set", "datapath.trustContainers=true"]);
+
+/** Starts a daemon with no other settings than those in `more`, and waits until it is ready. */
+export async function startDefaultDaemon(host: string, underlay: string | null, more: string[] = []): Promise<number> {
   const folder = join(lab.folder, host);
   mkdirSync(folder, { recursive: true });
   const log = join(folder, "daemon.log");
   const argv = [programOf(host), "daemon", "--state-dir", join(folder, "state"), "--socket", socketOf(host), "--node-name", host, ...more];
   if (underlay !== null) argv.push("--underlay-address", underlay);
-  // Sandboxes are in the lab's namespaces, which otherwise get no fast path. Earlier builds don't have the setting.
-  if (readFileSync(join(programOf(host), "../../docs/configuration.md"), "utf8").includes(TRUST)) argv.push("--set", `${TRUST}=true`);
   const pid = lab.start(lab.namespacePath(host), argv, { log });
   try {
     await weft(host, ["status", "--wait", "15s"]);
@@ -196,22 +207,60 @@ export async function startDaemon(host: string, underlay: string | null, more: s
 }
 
 /** Starts the daemons of `twoHosts`, with the first as the manager of their cluster. Returns their pids. */
-export async function startCluster(prefix: string, net: string): Promise<number[]> {
+export async function startCluster(prefix: string, net: string, start: typeof startDaemon = startDaemon): Promise<number[]> {
   const manager = `${prefix}a`;
   const worker = `${prefix}b`;
-  const daemons = [await startDaemon(manager, `${net}.1`), await startDaemon(worker, `${net}.2`)];
+  const daemons = [await start(manager, `${net}.1`), await start(worker, `${net}.2`)];
   await weft(manager, ["cluster", "init"]);
   const token = (await weft(manager, ["cluster", "token", "worker", "-q"])).trim();
   await weft(worker, ["cluster", "join", "--token", token, `${net}.1`]);
   return daemons;
 }
 
-/** @param encrypted adds an encrypted network between the same daemons */
-async function engineSubjects(encrypted: boolean): Promise<Subject[]> {
-  const daemons = await weftHosts("w", "10.210.0", encrypted, ENGINE);
+/** Creates a sandbox in a namespace of its own. Returns the path of that namespace, and its address. */
+async function ownSandbox(host: string, network: string, name: string) {
+  await soon(() => weft(host, ["sandbox", "create", "--network", network, name]));
+  const [{ NetworkSettings }] = JSON.parse(await weft(host, ["sandbox", "inspect", name]));
+  const path: string = NetworkSettings.SandboxKey;
+  const address: string = NetworkSettings.Networks[network].IPAddress;
+  await useCubic(path);
+  return { path, address };
+}
+
+/** Creates an overlay with a client on the first host, and a server on the second unless `serverSide` is "a". */
+type CreateOverlay = (name: string, options?: string[], serverSide?: "a" | "b") => Promise<Subject>;
+
+/** Creates a cluster of two hosts with the default settings. */
+export async function defaultCluster(prefix: string, net: string, createHosts: typeof twoHosts = twoHosts): Promise<CreateOverlay> {
+  await createHosts(prefix, net);
+  const daemons = await startCluster(prefix, net, startDefaultDaemon);
+  return async (name, options = [], serverSide = "b") => {
+    await weft(`${prefix}a`, ["network", "create", "-d", "overlay", ...options, name]);
+    const client = await ownSandbox(`${prefix}a`, name, `${name}-client`);
+    const server = await ownSandbox(prefix + serverSide, name, `${name}-server`);
+    await soon(() => run(inNamespace(client.path, ["ping", "-c1", "-W1", server.address])));
+    return { key: name, title: name, client: client.path, server: server.path, address: server.address, daemons };
+  };
+}
+
+/** The options of a network without encryption. */
+export const PLAIN = ["--opt", "encrypted=false"];
+
+/**
+ * Creates a cluster with the default settings. Returns the path on a plain and on an encrypted overlay.
+ * @param checkout of another build
+ */
+export async function weftPair(prefix: string, net: string, checkout?: string, createHosts?: typeof twoHosts): Promise<Subject[]> {
+  if (checkout !== undefined) for (const side of ["a", "b"]) checkouts.set(`${prefix}${side}`, checkout);
+  const overlay = await defaultCluster(prefix, net, createHosts);
+  // Earlier builds don't encrypt by default.
+  return [await overlay("plain", PLAIN), await overlay("encrypted", ["--opt", "encrypted"])];
+}
+
+async function engineSubjects(): Promise<Subject[]> {
+  const daemons = await staticPeers("w", "10.210.0", ENGINE);
   await localPair("wa");
   const path = lab.namespacePath.bind(lab);
-  const secret = { key: "weft-encrypted", title: "Weft overlay, encrypted", address: "10.213.1.12" };
   return [
     {
       key: "engine-overlay",
@@ -221,7 +270,6 @@ async function engineSubjects(encrypted: boolean): Promise<Subject[]> {
       address: "10.213.0.12",
       daemons,
     },
-    ...(encrypted ? [{ ...secret, client: path("wa4"), server: path("wb4"), daemons }] : []),
     {
       key: "engine-bridge",
       title: "Weft bridge, engine alone",
@@ -246,14 +294,12 @@ async function localPair(host: string) {
   }
 }
 
-const TRUST = "datapath.trustContainers";
-
 /** The engine forwards all packets. */
 const ENGINE = ["--set", "datapath.kernel=false"];
 
 /** The paths of ordinary hosts, where the kernel forwards known flows. */
 async function weftSubjects(): Promise<Subject[]> {
-  const daemons = await weftHosts("n", "10.224.0", false, []);
+  const daemons = await staticPeers("n", "10.224.0", []);
   await localPair("na");
   const path = lab.namespacePath.bind(lab);
   const [overlay, bridge] = [
@@ -267,59 +313,32 @@ async function weftSubjects(): Promise<Subject[]> {
 }
 
 /**
- * Creates two hosts, each with a daemon and a sandbox. Returns the daemons' pids.
+ * Creates two hosts without a cluster, each with a daemon and a sandbox on a plain overlay. Returns the daemons' pids.
  * @param more arguments for the daemons
  */
-async function weftHosts(prefix: string, net: string, encrypted: boolean, more: string[], createHosts: typeof twoHosts = twoHosts) {
-  await createHosts(prefix, net);
+async function staticPeers(prefix: string, net: string, more: string[]) {
+  await twoHosts(prefix, net);
   const daemons = [await startDaemon(`${prefix}a`, `${net}.1`, more), await startDaemon(`${prefix}b`, `${net}.2`, more)];
-  const keyFile = join(lab.folder, "pair.key");
-  // The flag is for comparisons with 0.7.0, which makes no handshakes without it.
-  const newKey = ["cluster", "keys", "new", "--handshake"];
-  if (encrypted) writeFileSync(keyFile, await weft(`${prefix}a`, newKey), { mode: 0o600 });
   for (const [side, other] of [
     ["a", 2],
     ["b", 1],
   ]) {
     const host = `${prefix}${side}`;
-    const options = ["--opt", "encrypted=false", "-o", `com.docker.network.driver.overlay.vxlanid_list=${VNI}`];
+    const options = [...PLAIN, "-o", `com.docker.network.driver.overlay.vxlanid_list=${VNI}`];
     await weft(host, ["network", "create", "-d", "overlay", "--subnet", "10.213.0.0/24", ...options, "bench"]);
-    await weft(host, ["peer", "add", ...(encrypted ? ["--key-file", keyFile] : []), `${net}.${other}`]);
+    await weft(host, ["peer", "add", `${net}.${other}`]);
     await namespace(`${host}1`);
     const attach = `bench,ip=10.213.0.${side === "a" ? 11 : 12}`;
     await weft(host, ["sandbox", "create", "--netns", lab.namespacePath(`${host}1`), "--network", attach, `${host}1`]);
-    if (encrypted) await encryptedSandbox(host, side === "a" ? 11 : 12);
   }
   return daemons;
 }
 
-/**
- * Creates two hosts with a plain and an encrypted network, and default settings. Returns the path on each network.
- * @param checkout of another build
- */
-export async function weftPair(prefix: string, net: string, checkout?: string, createHosts?: typeof twoHosts): Promise<Subject[]> {
-  if (checkout !== undefined) for (const side of ["a", "b"]) checkouts.set(`${prefix}${side}`, checkout);
-  const daemons = await weftHosts(prefix, net, true, [], createHosts);
-  return [1, 4].map((box, at) => {
-    const [client, server] = [lab.namespacePath(`${prefix}a${box}`), lab.namespacePath(`${prefix}b${box}`)];
-    return { key: `${prefix}b${box}`, title: "Weft", client, server, address: `10.213.${at}.12`, daemons };
-  });
-}
-
 /** The overlay between two daemons that only send VXLAN. */
 async function withoutWholeFrames(): Promise<Subject> {
-  const daemons = await weftHosts("x", "10.223.0", false, [...ENGINE, "--set", "datapath.wholeFrames=false"]);
+  const daemons = await staticPeers("x", "10.223.0", [...ENGINE, "--set", "datapath.wholeFrames=false"]);
   const [client, server] = [lab.namespacePath("xa1"), lab.namespacePath("xb1")];
   return { key: "weft-vxlan", title: "Weft overlay, VXLAN alone", client, server, address: "10.213.0.12", daemons };
-}
-
-/** @param last of its address */
-async function encryptedSandbox(host: string, last: number) {
-  const options = ["--opt", "encrypted", "-o", `com.docker.network.driver.overlay.vxlanid_list=${ENCRYPTED_VNI}`];
-  await weft(host, ["network", "create", "-d", "overlay", "--subnet", "10.213.1.0/24", ...options, "bench-secret"]);
-  await namespace(`${host}4`);
-  const attach = `bench-secret,ip=10.213.1.${last}`;
-  await weft(host, ["sandbox", "create", "--netns", lab.namespacePath(`${host}4`), "--network", attach, `${host}4`]);
 }
 
 const PUBLISHED = "5201"; // iperf3's
@@ -384,25 +403,27 @@ async function published(): Promise<Subject[]> {
   return each.map((one) => ({ ...one, address: "10.217.0.1" }));
 }
 
-/** Creates all subjects, and checks that each path works. */
-export async function buildSubjects(options: {
-  weft: boolean;
-  published: boolean;
-  encrypted: boolean;
-  services: boolean;
-}): Promise<Subject[]> {
-  const subjects = [
-    ...(options.weft ? await engineSubjects(options.encrypted) : []),
-    await kernelOverlay("k", "10.215.0", true),
-    await kernelOverlay("p", "10.216.0", false),
-    await kernelBridge(),
-    ...(options.weft ? [await withoutWholeFrames()] : []),
-    ...(options.weft ? await weftSubjects() : []),
-    ...(options.weft ? [await relaySubject({ lab, namespace, twoHosts, ip })] : []),
-    ...(options.published ? await published() : []),
-    ...(options.encrypted ? await tunnelSubjects({ lab, twoHosts, ip, at }) : []),
-    ...(options.services ? await balancerSubjects({ lab, namespace, ip, at, kernelContainer, startDaemon, weft }) : []),
-  ];
+/** The subjects that share their hosts, and the function that creates them. */
+const GROUPS: [keys: string[], create: () => Promise<Subject | Subject[]>][] = [
+  [["engine-overlay", "engine-bridge"], engineSubjects],
+  [["kernel-vxlan"], () => kernelOverlay("k", "10.215.0", true)],
+  [["kernel-vxlan-plain"], () => kernelOverlay("p", "10.216.0", false)],
+  [["kernel-bridge"], kernelBridge],
+  [["weft-vxlan"], withoutWholeFrames],
+  [["weft-overlay", "weft-bridge"], weftSubjects],
+  [["bare-relay"], () => relaySubject({ lab, namespace, twoHosts, ip })],
+  [["engine-published", "weft-published", "kernel-published"], published],
+  [["service", "direct", "nftables", "haproxy"], () => balancerSubjects({ lab, namespace, ip, at, kernelContainer, startDaemon, weft })],
+];
+
+/** The subjects that need no daemon of Weft. */
+export const KERNEL_SUBJECTS = ["kernel-vxlan", "kernel-vxlan-plain", "kernel-bridge"];
+
+/** Creates the subjects with these keys, and checks that each path works. */
+export async function buildSubjects(wanted: string[]): Promise<Subject[]> {
+  const created = [];
+  for (const [keys, create] of GROUPS) if (keys.some((key) => wanted.includes(key))) created.push(await create());
+  const subjects = created.flat().filter(({ key }) => wanted.includes(key));
   for (const subject of subjects) {
     await run(inNamespace(subject.client, ["ping", "-q", "-c", "2", "-i", "0.2", "-W", "2", subject.address])).catch((error) => {
       throw new StepError(`${subject.title}: ${subject.address} does not answer to ping`, error instanceof StepError ? error.output : "");

@@ -6,28 +6,31 @@ import type { Target } from "./targets.ts";
 /** question -> subject -> one entry per round */
 export type Samples = Record<string, Record<string, Record<string, number>[]>>;
 
-export type Verdict = Target & Summary & { reached: boolean };
+/** question -> subject -> why it couldn't be measured */
+export type Absences = Record<string, Record<string, string>>;
+
+/** A target is not judged unless everything that it compares was measured, because the missing subject may be the best. */
+export type Verdict = Target & ((Summary & { reached: boolean }) | { reached: null; reasons: string[] });
 
 /** Returns a value for each round. */
 export function valuesOf(samples: Samples, question: string, subject: string, metric: string): number[] {
   return (samples[question]?.[subject] ?? []).map((sample) => sample[metric]).filter((value) => value !== undefined);
 }
 
-/** Returns the highest value of several subjects for each round. */
-function bestOf(all: number[][]) {
-  const rounds = Math.max(...all.map((values) => values.length));
-  return Array.from({ length: rounds }, (_, i) => Math.max(...all.map((values) => values[i] ?? 0)));
-}
-
-/** Compares the samples with a target. Null: they have no figure for it. */
-export function judge(samples: Samples, target: Target): Verdict | null {
-  const own = valuesOf(samples, target.question, target.subject, target.metric);
-  const other = target.against
-    ? bestOf([target.against].flat().map((one) => valuesOf(samples, target.question, one, target.metric)))
-    : null;
-  const rounds = other ? own.slice(0, other.length).map((value, i) => value / (other[i] ?? Number.NaN)) : own;
-  if (rounds.length === 0) return null;
-  const figure = summary(rounds);
+/** Compares the samples with a target. Null: they have no figure for its subject. */
+export function judge(samples: Samples, target: Target, absences: Absences = {}): Verdict | null {
+  const valuesFor = (subject: string) => valuesOf(samples, target.question, subject, target.metric);
+  const own = valuesFor(target.subject);
+  if (own.length === 0) return null;
+  const others = [target.against ?? []].flat();
+  const missing = others.filter((other) => valuesFor(other).length < own.length);
+  if (missing.length > 0) {
+    const reasons = missing.map((other) => `${other} is missing: ${absences[target.question]?.[other] ?? "this run didn't measure it"}`);
+    return { ...target, reached: null, reasons };
+  }
+  const best = target.atMost === undefined ? Math.max : Math.min;
+  const bestIn = (round: number) => best(...others.map((other) => valuesFor(other)[round]!));
+  const figure = summary(others.length === 0 ? own : own.map((value, round) => value / bestIn(round)));
   const reached =
     figure.median >= (target.atLeast ?? Number.NEGATIVE_INFINITY) && figure.median <= (target.atMost ?? Number.POSITIVE_INFINITY);
   return { ...target, ...figure, reached };

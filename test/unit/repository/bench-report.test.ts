@@ -55,10 +55,25 @@ describe("judge", () => {
     expect(judge(samples([5, 0.6, 4], [10, 1, 10]), target)).toMatchObject({ median: 0.5, min: 0.4, max: 0.6, reached: true });
   });
 
-  it("takes the best of several, round by round, and nothing where none of them was measured", () => {
-    const all = { q: { ours: [{ m: 8 }, { m: 9 }], one: [{ m: 1 }, { m: 3 }], two: [{ m: 4 }, { m: 2 }] } };
-    expect(judge(all, { ...target, against: ["one", "two", "missing"] })).toMatchObject({ min: 2, max: 3 });
-    expect(judge(all, { ...target, against: ["missing"] })).toBeNull();
+  const rivals = { q: { ours: [{ m: 8 }, { m: 9 }], one: [{ m: 1 }, { m: 3 }], two: [{ m: 4 }, { m: 2 }], brief: [{ m: 1 }] } };
+
+  it("takes the highest of several, round by round", () => {
+    expect(judge(rivals, { ...target, against: ["one", "two"] })).toMatchObject({ min: 2, max: 3, reached: true });
+  });
+
+  it("takes the lowest of several where less is better", () => {
+    const { atLeast: _, ...rest } = target;
+    expect(judge(rivals, { ...rest, against: ["one", "two"], atMost: 3 })).toMatchObject({ min: 4.5, max: 8, reached: false });
+  });
+
+  it("doesn't judge against the remaining subjects if one couldn't be measured, and says why", () => {
+    const verdict = judge(rivals, { ...target, against: ["one", "weak"] }, { q: { weak: "it has no TSO" } });
+    expect(verdict).toMatchObject({ reached: null, reasons: ["weak is missing: it has no TSO"] });
+    expect(verdict).not.toHaveProperty("median");
+  });
+
+  it.each([["unselected"], ["brief"]])("doesn't judge against the subject %s, which lacks a round", (against) => {
+    expect(judge(rivals, { ...target, against })).toMatchObject({ reached: null, reasons: [expect.stringContaining(against)] });
   });
 
   it("says missed below the bound and above it", () => {
@@ -70,7 +85,17 @@ describe("judge", () => {
 
   it("has nothing to say about what was not measured", () => {
     expect(judge({}, target)).toBeNull();
-    expect(judge(samples([1], []), target)).toBeNull();
+    expect(judge(samples([], [1]), target)).toBeNull();
+  });
+
+  it.each(["veth", "plain NIC"])("holds an encrypted overlay on a %s against both other tunnels, in every column", (link) => {
+    const against = [`${link}: nebula`, `${link}: Tailscale's wireguard-go`];
+    expect(loaded.targets.filter(({ subject }) => subject === `${link}: Weft`)).toMatchObject([
+      { metric: "gbps1", against, atLeast: 3 },
+      { metric: "machineSecondsPerGb", against, atMost: 1 },
+      { metric: "overloadKpps", against, atLeast: 1.5 },
+      { metric: "p50Us", against, atMost: 1 },
+    ]);
   });
 
   it("knows each target's bound", () => {
