@@ -1,15 +1,15 @@
 // What does one TCP stream get on links as users have them, and how long does a ping take meanwhile? The links are emulated (line.ts),
 // and the kernel's TCP uses cubic. Programs have their own, and no ping. WEFT_OTHER adds the encrypted overlays of other builds.
 import { inNamespace } from "../scripts/lab/netns.ts";
-import { run, StepError } from "../scripts/steps.mjs";
+import { run } from "../scripts/steps.mjs";
 import { checkoutOf, OTHERS } from "./builds.ts";
 import { distantHosts, type Link, useLink } from "./line.ts";
 import { netstackProgram, weftProgram, withServer } from "./program-pair.ts";
 import { throughput } from "./tcp.ts";
 import { tcpFallbackPair } from "./tcp-fallback.ts";
 import { soon } from "./time.ts";
-import { at, ip, lab, type Subject, weftPair } from "./topology.ts";
-import { tunnelSubjects } from "./tunnels.ts";
+import { lab, type Subject, weftPair } from "./topology.ts";
+import { tunnelPair } from "./tunnels.ts";
 
 const ALL_LINKS: Record<string, Link> = {
   clouds: { mbit: 300, rttMs: 20, queueKb: 750 },
@@ -45,8 +45,7 @@ const PROGRAM_HOSTS = { prefix: "lp", net: "10.238.1" };
 
 async function prepare(): Promise<Record<string, Subject | undefined>> {
   const [plain, encrypted] = await weftPair("l", NET, undefined, distantHosts);
-  const [wireguard] = await tunnelSubjects({ lab, twoHosts: distantHosts, ip, at }, "wireguard-go");
-  if (wireguard === undefined) throw new StepError("this benchmark needs wireguard-go: install it, or Go");
+  const wireguard = await tunnelPair("Tailscale's wireguard-go", "lw", "10.219.0", distantHosts);
   console.log(`wireguard-go ${wireguard.version}`);
   const hosts = { client: lab.namespacePath("la"), server: lab.namespacePath("lb") };
   const paths: Record<string, Subject | undefined> = {
