@@ -25,7 +25,7 @@ export async function newConnections(subject: Subject, seconds: number): Promise
     "-c",
     String(CLIENTS),
     "-t",
-    String(seconds),
+    String(Math.ceil(seconds)), // ab reads a fraction as 0, which means no limit
     "-n",
     "10000000",
     `http://${subject.address}:${subject.httpPort ?? HTTP_PORT}/`,
