@@ -1,6 +1,7 @@
 // CPU time of the whole machine, and CPU time and memory of processes. The kernel's networking runs in softirqs that no process is charged
 // for, so only the machine's figure compares the two fairly. A daemon's own figure shows Weft's share.
 import { readdirSync, readFileSync } from "node:fs";
+import { sum } from "./statistics.ts";
 
 const TICKS_PER_SECOND = 100; // USER_HZ, a constant for user space
 
@@ -12,18 +13,21 @@ export function machineSeconds(): number {
   return (user + nice + system + irq + softirq) / TICKS_PER_SECOND;
 }
 
-/** Returns the CPU time of a process's threads in seconds, with nanosecond resolution. */
-export function processSeconds(pid: number): number {
-  let nanoseconds = 0;
+/** Returns the CPU time of each thread of a process in seconds, with nanosecond resolution, by its id. */
+export function threadSeconds(pid: number): Map<string, number> {
+  const seconds = new Map<string, number>();
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
     try {
-      nanoseconds += Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8").split(" ")[0]);
+      seconds.set(thread, Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8").split(" ")[0]) / 1e9);
     } catch {
       // the thread has ended since the folder was read
     }
   }
-  return nanoseconds / 1e9;
+  return seconds;
 }
+
+/** Returns the CPU time of all threads of a process in seconds. */
+export const processSeconds = (pid: number): number => sum([...threadSeconds(pid).values()]);
 
 /** Returns the resident memory of a process. */
 export function residentBytes(pid: number): number {

@@ -39,6 +39,7 @@ import * as managers from "./managers.ts";
 import * as mesh from "./mesh.ts";
 import * as names from "./names.ts";
 import * as observe from "./observe.ts";
+import * as oneHost from "./one-host.ts";
 import * as outage from "./outage.ts";
 import * as policies from "./policies.ts";
 import * as policyChanges from "./policy-changes.ts";
@@ -74,6 +75,7 @@ const PATH_QUESTIONS = { tcp, publish, rate, rtt, calls, idle, service };
 const OWN_QUESTIONS = {
   encrypted,
   builds,
+  oneHost,
   databases,
   links,
   scale,

@@ -7,7 +7,7 @@
 //
 // Each exists for Weft, with TAPs and a daemon in each host, and for the kernel, with veths, a bridge and VXLAN. The kernel's overlay
 // exists a second time without offloads. It then works on packets of the MTU's size, as with a NIC that can't offload tunnels.
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Lab } from "../scripts/lab/lab.ts";
 import { inNamespace } from "../scripts/lab/netns.ts";
@@ -255,6 +255,30 @@ export async function weftPair(prefix: string, net: string, checkout?: string, c
   const overlay = await defaultCluster(prefix, net, createHosts);
   // Earlier builds don't encrypt by default.
   return [await overlay("plain", PLAIN), await overlay("encrypted", ["--opt", "encrypted"])];
+}
+
+/**
+ * Creates two static peers with the default settings. Returns the path on their encrypted overlay.
+ * @param checkout of another build
+ */
+export async function staticPair(prefix: string, net: string, checkout?: string): Promise<Subject> {
+  const hosts = [`${prefix}a`, `${prefix}b`] as const;
+  if (checkout !== undefined) for (const host of hosts) checkouts.set(host, checkout);
+  await twoHosts(prefix, net);
+  const daemons = [await startDefaultDaemon(hosts[0], `${net}.1`), await startDefaultDaemon(hosts[1], `${net}.2`)];
+  const keyFile = join(lab.folder, `${prefix}.key`);
+  // The flag is for comparisons with 0.7.0, which makes no handshakes without it.
+  writeFileSync(keyFile, await weft(hosts[0], ["cluster", "keys", "new", "--handshake"]), { mode: 0o600 });
+  const options = ["--opt", "encrypted", "-o", `com.docker.network.driver.overlay.vxlanid_list=${VNI}`];
+  for (const [index, host] of hosts.entries()) {
+    const addresses = ["--subnet", "10.213.1.0/24", "--ip-range", `10.213.1.${128 * index}/25`];
+    await weft(host, ["network", "create", "-d", "overlay", ...addresses, ...options, "bench"]);
+    await weft(host, ["peer", "add", "--key-file", keyFile, `${net}.${2 - index}`]);
+  }
+  const client = await ownSandbox(hosts[0], "bench", "client");
+  const server = await ownSandbox(hosts[1], "bench", "server");
+  await soon(() => run(inNamespace(client.path, ["ping", "-c1", "-W1", server.address])));
+  return { key: prefix, title: "Weft", client: client.path, server: server.path, address: server.address, daemons };
 }
 
 async function engineSubjects(): Promise<Subject[]> {

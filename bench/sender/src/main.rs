@@ -10,6 +10,7 @@
 //!   weft-sender frames INTERFACE MACS SIDE SECONDS                sends Ethernet frames from and to random addresses
 //!   weft-sender relay  NETNS INTERFACE LOCAL REMOTE               makes a TAP there, and carries its frames by UDP until stdin ends
 //!   weft-sender line                                              emulates a slow link between two TAPs until stdin ends
+//!   weft-sender pump   FILE COUNT TO BYTES NETNS AT BYTES [FILE]  sends a file in trains, and counts or saves what arrives elsewhere
 //!
 //! `sink`, `echo` and `relay` print `ready` when they listen. Except for trains and `relay`, nothing uses UDP_SEGMENT or UDP_GRO, so each
 //! datagram is like one of an ordinary application.
@@ -18,7 +19,9 @@ mod batch;
 mod blast;
 mod frames;
 mod line;
+mod namespace;
 mod options;
+mod pump;
 mod relay;
 mod rtt;
 mod sink;
@@ -37,7 +40,8 @@ const USAGE: &str = "usage: weft-sender ROLE ...
   learn  INTERFACE MACS SIDE RATE
   frames INTERFACE MACS SIDE SECONDS
   relay  NETNS INTERFACE LOCAL REMOTE
-  line";
+  line
+  pump   FILE COUNT TO BYTES NETNS AT BYTES [FILE]";
 
 /// Parses the argument at `index`. The error names it.
 fn argument<T: std::str::FromStr>(
@@ -66,6 +70,21 @@ fn run(arguments: &[String]) -> Result<String, String> {
             }
         }
         "line" => line::run(),
+        "pump" => {
+            let path: String = argument(arguments, 1, "FILE")?;
+            let count = argument(arguments, 2, "COUNT")?;
+            let entrance = pump::End {
+                address: argument(arguments, 3, "TO")?,
+                bytes: argument(arguments, 4, "BYTES")?,
+            };
+            let netns: String = argument(arguments, 5, "NETNS")?;
+            let exit = pump::End {
+                address: argument(arguments, 6, "AT")?,
+                bytes: argument(arguments, 7, "BYTES")?,
+            };
+            let recording = arguments.get(8).map(String::as_str);
+            pump::run(&path, count, &entrance, &netns, &exit, recording)
+        }
         "relay" => {
             let text = |index, name| argument::<String>(arguments, index, name);
             let (netns, interface) = (text(1, "NETNS")?, text(2, "INTERFACE")?);

@@ -8,7 +8,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use crate::{tap, until};
+use crate::{namespace, tap, until};
 
 /// The virtio-net header of a TAP.
 const VNET: usize = 10;
@@ -30,20 +30,12 @@ fn check<T: PartialOrd + From<i8>>(result: T) -> Result<T> {
     }
 }
 
-fn enter(namespace: &File) -> Result<()> {
-    // SAFETY: no pointers; the descriptor is open.
-    check(unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNET) }).map(|_| ())
-}
-
 /// Creates a TAP in another namespace for frames of up to 64 KB in both directions.
-fn open_tap(namespace: &str, interface: &str) -> Result<File> {
-    let home = File::open("/proc/self/ns/net")?;
-    enter(&File::open(namespace)?)?;
-    let tap = tap::open(interface, libc::IFF_VNET_HDR)?;
+fn open_tap(netns: &str, interface: &str) -> Result<File> {
+    let tap = namespace::within(netns, || tap::open(interface, libc::IFF_VNET_HDR))?;
     let offloads = libc::c_ulong::from(libc::TUN_F_CSUM | libc::TUN_F_TSO4 | libc::TUN_F_TSO6);
     // SAFETY: this request takes an integer.
     check(unsafe { libc::ioctl(tap.as_raw_fd(), libc::TUNSETOFFLOAD, offloads) })?;
-    enter(&home)?;
     Ok(tap)
 }
 
