@@ -32,6 +32,7 @@ const TCP_REASONS: Readonly<Record<TcpCause, string>> = {
   narrow: "UDP loses large packets",
   blocked: `UDP port ${ESP_UDP_PORT} is blocked`,
   untested: "UDP hasn't answered yet",
+  unheard: "no UDP arrives from there, as behind a firewall or an HTTP proxy",
   recovering: "UDP has only just begun to answer again. Weft returns to it once it has been steady for long enough",
 };
 

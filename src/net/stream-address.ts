@@ -19,7 +19,8 @@ export function streamAddress(member: number): SocketAddress {
 export const isStreamAddress = (address: string): boolean => address.startsWith(PREFIX_TEXT);
 
 /**
- * Why ESP uses TCP. `blocked`: UDP has lost several rounds of pings. `untested`: it hasn't had that many. `recovering`: it answers again,
- * but not for long enough yet. `narrow`: it answers, but loses large packets.
+ * Why ESP uses TCP. `blocked`: UDP has lost several rounds of pings. `untested`: it hasn't had that many. `unheard`: it can't be tested,
+ * because the peer has to send first, and hasn't. `recovering`: it answers again, but not for long enough yet. `narrow`: it answers, but
+ * loses large packets.
  */
-export type TcpCause = "blocked" | "untested" | "recovering" | "narrow";
+export type TcpCause = "blocked" | "untested" | "unheard" | "recovering" | "narrow";

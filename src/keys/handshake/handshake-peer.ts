@@ -131,9 +131,9 @@ export class HandshakePeer implements Peer {
       },
       greet: async () => {
         await this.#followPublic();
-        if (isNowhere(this.#route.remote)) await this.#seek();
-        else if (this.#session!.current === null) await this.#sendInitiation(this.#route.remote);
-        else await this.#route.ping();
+        if (this.#session!.current === null) await this.#sendInitiation(this.#route.remote);
+        else if (!isNowhere(this.#route.remote)) await this.#route.ping();
+        await this.#seek();
       },
       comesBy: async (relay) => {
         search.comesBy(relay);
@@ -326,10 +326,13 @@ export class HandshakePeer implements Peer {
     const route = this.#route;
     const number = this.#pings.get(placeKey(source));
     this.#pings.clear();
-    if (number !== undefined) await route.search?.told({ kind: "answer", number, seen: source }, source, this.#nowMs(), false);
+    const nowMs = this.#nowMs();
+    const answer = number === undefined ? null : ({ kind: "answer", number, seen: source } as const);
+    const race = answer === null ? route.search?.race(source, nowMs) : await route.search?.told(answer, source, nowMs, false);
     const followed = wasWorking ? route.remote : route.afterProof(source);
     await this.#declare(route.search?.place ?? followed);
     if (!this.isStale) await route.ping();
+    if (race?.length) await this.#go(race);
   }
 
   async #arrived(event: PeerEvent & { readonly kind: "first-use" | "told" | "moved" }): Promise<void> {
@@ -444,13 +447,14 @@ export class HandshakePeer implements Peer {
   /** A new path gets new keys. Otherwise datagrams on a faster one would push those in flight out of the replay window. */
   async #followSearch(): Promise<void> {
     const place = this.#route.search?.place ?? null;
+    const needsKeys = this.#isWorking && this.#route.search?.isFirstPath !== true;
     if (this.isStale || place === null || isSameRemote(place, this.#route.remote)) {
       this.#moveMs = null;
-    } else if (this.#isWorking && this.#moveMs === null) {
+    } else if (needsKeys && this.#moveMs === null) {
       this.#moveMs = this.#nowMs() + MOVE_MS;
       this.#session!.initiate(this.#nowMs());
       await this.#sendInitiation(place);
-    } else if (!this.#isWorking || this.#nowMs() >= this.#moveMs!) {
+    } else if (!needsKeys || this.#nowMs() >= this.#moveMs!) {
       this.#moveMs = null;
       await this.#declare(place);
     }

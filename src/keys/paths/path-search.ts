@@ -41,6 +41,8 @@ export class PathSearch {
   #isStreamHeard = false;
   /** Where the peer's last datagram by UDP has come from, unless a relay sent it. */
   #source: SocketAddress | null = null;
+  /** Whether anything has come from the peer by UDP, or through a relay. */
+  #hasOtherPath = false;
   /** Whether ESP goes into the peer's own stream. */
   #isOnStream = false;
   /** Where ESP was sent before the search. */
@@ -69,6 +71,11 @@ export class PathSearch {
   /** Where to send ESP; null: the search has found nothing, or isn't running. */
   get place(): SocketAddress | null {
     return this.#tcp?.chosen?.place ?? this.#paths?.chosen?.place ?? (this.#isOnStream ? this.#tcp?.udpPlace : null) ?? null;
+  }
+
+  /** Whether ESP can go to `place` at once, because nothing is in flight on a slower path. */
+  get isFirstPath(): boolean {
+    return this.#tcp?.isTentative === true;
   }
 
   get isByRelay(): boolean {
@@ -151,17 +158,27 @@ export class PathSearch {
       this.isByRelay ||
       (this.#isOnStream && !this.#tcp?.udpPlace);
     if (!isInDoubt && !isStreamHeard && this.#tcp?.isOver !== false) return [];
-    this.#tcp ??= new TcpPath(stream, this.#host.random().readUInt32BE());
-    const tcp = this.#tcp;
-    tcp.isUdpNarrow = this.isUdpNarrow;
-    const current = this.isOfRelay(session.remote) ? [] : [session.remote];
-    for (const place of [...current, ...(this.#source ? [this.#source] : []), ...places, this.#home]) tcp.heardOf(place);
+    const tcp = this.#updatedTcpPath(stream, session.remote, places);
     if (isStreamHeard) tcp.heardOnStream(nowMs);
     else if (isInDoubt) tcp.test(nowMs);
-    if (this.#source !== null) tcp.heardOnUdp();
     const round = { isBusy, isHeard: session.isHeard };
     if (tcp.needsStream(round)) directory.needStream(streamMember);
     return tcp.tick(nowMs, round);
+  }
+
+  #updatedTcpPath(stream: SocketAddress, remote: SocketAddress, places: readonly SocketAddress[]): TcpPath {
+    this.#tcp ??= new TcpPath(stream, this.#host.random().readUInt32BE());
+    this.#tcp.isUdpNarrow = this.isUdpNarrow;
+    const current = this.isOfRelay(remote) ? [] : [remote];
+    for (const place of [...current, ...(this.#source ? [this.#source] : []), ...places, this.#home]) this.#tcp.heardOf(place);
+    return this.#tcp;
+  }
+
+  /** Call this when something that can't be a replay has come from `source`. If that is the peer's stream, it may race UDP. */
+  race(source: SocketAddress, nowMs: number): Outgoing[] {
+    const { streamMember, places = [] } = this.#host.directory.abilityOf(this.peer.address) ?? {};
+    if (streamMember === undefined || !isStreamAddress(source.address) || !isSameRemote(source, streamAddress(streamMember))) return [];
+    return this.#updatedTcpPath(source, this.#followed, places).race(nowMs, !this.#hasOtherPath);
   }
 
   #search(nowMs: number, session: Session, ability: PeerAbility): Outgoing[] {
@@ -248,12 +265,14 @@ export class PathSearch {
   #noteSource(source: SocketAddress): void {
     if (isStreamAddress(source.address)) this.#isStreamHeard = true;
     else this.#source = source;
+    this.#hasOtherPath ||= this.#source !== null;
   }
 
   /** Reports whether a relay sends from this place. If so, the peer uses that relay. */
   #comesFrom(place: SocketAddress): boolean {
     const relay = this.#host.directory.relayAt(place);
     if (relay === null || relay === this.peer.address) return false;
+    this.#hasOtherPath = true;
     this.comesBy(relay);
     return true;
   }
@@ -277,11 +296,11 @@ export class PathSearch {
     }
     switch (note.kind) {
       case "ping":
-        return [{ to: "peer", place: source, note: { kind: "answer", number: note.number, seen: source } }];
+        return [{ to: "peer", place: source, note: { kind: "answer", number: note.number, seen: source } }, ...this.race(source, nowMs)];
       case "answer":
         this.#tcp?.answered(note.number, nowMs);
         this.#paths?.answered(note.number, nowMs, mayChange);
-        return this.#noted([]);
+        return this.#noted(this.race(source, nowMs));
       case "places":
         return this.#paths?.takePlaces(note, this.#host.directory.ownPlaces()) ?? [];
       default:

@@ -7,6 +7,10 @@
 // A ping needs both directions, so both hosts come to the same result, even if only one direction is blocked. Each time that UDP fails
 // soon after its return, it has to answer twice as many pings. So a lossy path ends up on TCP, and doesn't flap.
 //
+// Rounds without keys say nothing about UDP, and the handshake may have come through the stream by chance. So no test ends without a race:
+// pings by UDP, and then one on the stream, all under keys that work. A busy host delays them alike, so UDP answers first if it can. A pair
+// that has had no other path takes the stream as soon as that has won, and leaves it at UDP's first answer, until UDP counts as blocked.
+//
 // While UDP is too narrow (mtu-probes.ts), its answers end neither the test nor the use of TCP. They only say where ESP goes if the
 // stream fails.
 import type { SocketAddress } from "../../net/socket-address.ts";
@@ -15,8 +19,6 @@ import { isNowhere, isSameRemote } from "./liveness.ts";
 import { Candidate, type Outgoing } from "./paths.ts";
 
 const LOST_ROUNDS = 3;
-/** A peer that hasn't answered yet has no traffic that a wrong move could slow down. */
-const LOST_ROUNDS_AT_START = 1;
 /** After a round without an answer, UDP gets this many pings in each, so that loss doesn't look like a closed port. */
 const BURST = 3;
 const STREAM_LOST = 5;
@@ -57,8 +59,8 @@ export class TcpPath {
   #udpHeardRound = 0;
   /** For how many rounds this test only uses UDP. */
   #udpOnlyRounds = 1;
-  /** Whether the peer hadn't answered yet when this test began. */
-  #isAtStart = false;
+  /** Of this test. Null: it hasn't begun. */
+  #race: { readonly isFirstPath: boolean } | null = null;
   #roundMs = Number.NEGATIVE_INFINITY;
   #activeMs = Number.NEGATIVE_INFINITY;
   #proofPings = PROOF.firstPings;
@@ -84,9 +86,14 @@ export class TcpPath {
 
   /** Why ESP uses the stream. The last round may still get its answer, so it doesn't count as lost. */
   get cause(): TcpCause {
-    if (this.#rounds - this.#udpHeardRound > LOST_ROUNDS) return "blocked";
+    if (this.#rounds - this.#udpHeardRound > LOST_ROUNDS) return this.#udp.length === 0 ? "unheard" : "blocked";
     if (this.isUdpNarrow) return "narrow";
     return this.#udpHeardRound === 0 ? "untested" : "recovering";
+  }
+
+  /** Whether the stream is only in use because it was the first path to answer. */
+  get isTentative(): boolean {
+    return this.#state === "tcp" && this.#race?.isFirstPath === true && this.cause === "untested";
   }
 
   /** Whether the next round needs the stream. */
@@ -101,7 +108,7 @@ export class TcpPath {
     this.#rounds = 0;
     this.#udpHeardRound = 0;
     this.#udpOnlyRounds = 1;
-    this.#isAtStart = false;
+    this.#race = null;
     this.#roundMs = Number.NEGATIVE_INFINITY;
     this.#activeMs = nowMs;
     this.udpPlace = null;
@@ -119,14 +126,22 @@ export class TcpPath {
     }
     if (this.#state !== "testing") return;
     this.#rounds = Math.max(this.#rounds, 1);
-    // Without keys, this host's own ping couldn't be sent.
-    if (this.#isAtStart) this.#stream.answered++;
     this.#activeMs = nowMs;
   }
 
-  /** Something has come by UDP. The first round may only have lacked keys, as on a busy host, so it doesn't decide. */
-  heardOnUdp(): void {
-    this.#isAtStart = false;
+  /** Call this when keys have worked on the stream. `isFirstPath`: nothing has ever come from the peer on another. */
+  race(nowMs: number, isFirstPath: boolean): Outgoing[] {
+    if (isFirstPath) this.test(nowMs);
+    if (this.#state !== "testing" || this.#race !== null || (!isFirstPath && this.#stream.answered === 0)) return [];
+    this.#stream.forgetPings();
+    this.#activeMs = nowMs;
+    if (isFirstPath) {
+      this.#rounds = 1;
+      this.#roundMs = nowMs;
+      this.#udpPings = [];
+    }
+    this.#race = { isFirstPath };
+    return [...this.#pingUdp(this.#rounds, BURST), this.#stream.ping(this.#nextNumber(), nowMs)];
   }
 
   /** The peer may be reached there by UDP. */
@@ -140,21 +155,19 @@ export class TcpPath {
   tick(nowMs: number, round: Round): Outgoing[] {
     if (this.isOver || nowMs - this.#roundMs < ROUND_MIN_MS) return [];
     if (round.isBusy) this.#activeMs = nowMs;
-    if (this.#rounds === 0) this.#isAtStart = !round.isHeard;
     this.#judge(nowMs);
     const isReturning = this.#udp.some(({ streak, answeredRound }) => streak > 0 && answeredRound === this.#rounds);
     const isUndecided = (isReturning && !this.isUdpNarrow) || (this.#state === "tcp" && this.#stream.unanswered(nowMs) > 0);
     if (!isUndecided && nowMs - this.#activeMs >= QUIET_MS && nowMs - this.#roundMs < QUIET_MS) return [];
-    const pings = this.#pingUdp();
+    const isBurst = this.#state === "testing" && this.#rounds > 0 && !this.isUdpNarrow;
+    const pings = this.#pingUdp(this.#rounds + 1, isBurst ? BURST : 1);
     if (this.needsStream(round)) pings.push(this.#stream.ping(this.#nextNumber(), nowMs));
     this.#rounds++;
     this.#roundMs = nowMs;
     return pings;
   }
 
-  #pingUdp(): Outgoing[] {
-    const round = this.#rounds + 1;
-    const count = this.#state === "testing" && round > 1 && !this.isUdpNarrow ? BURST : 1;
+  #pingUdp(round: number, count: number): Outgoing[] {
     const pings = this.#udp.flatMap((target) => Array.from({ length: count }, () => ({ number: this.#nextNumber(), round, target })));
     this.#udpPings = [...this.#udpPings.filter((ping) => ping.round > round - ROUNDS_KEPT), ...pings];
     return pings.map(({ number, target }) => ({ to: "peer", place: target.place, note: { kind: "ping", number } }));
@@ -165,16 +178,17 @@ export class TcpPath {
     return this.#number;
   }
 
+  get #roundsToLose(): number {
+    return this.#udp.length === 0 || this.isUdpNarrow ? 1 : LOST_ROUNDS;
+  }
+
   /** Evaluates the last round. */
   #judge(nowMs: number): void {
     if (this.#state === "tcp") {
       if (this.#stream.unanswered(nowMs) < STREAM_LOST) return;
       this.#state = "over";
       this.test(nowMs);
-    } else if (
-      this.#stream.answered > 0 &&
-      this.#rounds >= (this.#isAtStart || this.#udp.length === 0 || this.isUdpNarrow ? LOST_ROUNDS_AT_START : LOST_ROUNDS)
-    ) {
+    } else if (this.#race !== null && this.#stream.answered > 0 && this.#rounds >= this.#roundsToLose) {
       const isRelapse = nowMs - this.#returnedMs < RECOVERED_MS;
       this.#proofPings = isRelapse ? Math.min(2 * this.#proofPings, PROOF.mostPings) : PROOF.firstPings;
       this.#returnedMs = Number.NEGATIVE_INFINITY;
@@ -183,10 +197,15 @@ export class TcpPath {
   }
 
   answered(number: number, nowMs: number): void {
-    if (this.isOver || this.#stream.takeAnswer(number, nowMs)) return;
+    if (this.isOver) return;
+    if (this.#stream.takeAnswer(number, nowMs)) {
+      if (this.#race?.isFirstPath) this.#state = "tcp";
+      return;
+    }
     const ping = this.#udpPings.find((one) => one.number === number);
     if (ping === undefined) return;
     const { round, target } = ping;
+    const needsProof = this.#state === "tcp" && !this.isTentative;
     target.streak = round === target.answeredRound + 1 ? target.streak + 1 : 1;
     target.answeredRound = round;
     this.#udpHeardRound = Math.max(this.#udpHeardRound, round);
@@ -194,8 +213,8 @@ export class TcpPath {
       this.udpPlace = target.place;
       return;
     }
-    if (this.#state === "tcp" && target.streak < this.#proofPings) return;
-    if (this.#state === "tcp") this.#returnedMs = nowMs;
+    if (needsProof && target.streak < this.#proofPings) return;
+    if (needsProof) this.#returnedMs = nowMs;
     this.#state = "over";
     this.udpPlace = target.place;
   }

@@ -64,8 +64,8 @@ export async function followAbilities(context: Context, cluster: ClusterView): P
 
 /** Keys stay for this long after their last use, because the next sandbox often follows soon. */
 const LINGER_MS = 300_000;
-/** The pauses between greetings to a new partner, which gets its own keys at about the same time. */
-const GREETINGS_MS = [20, 30, 50, 100, 100, 200, 200, 300, 500, 500, 500, 500];
+/** The pauses between greetings to a new partner, which gets its own keys at about the same time. After 500 ms, TCP is tried too. */
+const GREETINGS_MS = [20, 30, 50, 100, 100, 200, 50, 50, 100, 300, 500, 500, 500, 500];
 
 export class PairKeys {
   readonly #context: Context;

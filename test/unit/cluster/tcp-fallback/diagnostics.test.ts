@@ -35,6 +35,11 @@ it.each<[string, Partial<TcpFallbackUse>, string[]]>([
   ],
   ["no remedy for a laptop", { host: laptop, tcpCause: "blocked", hasGossip: true }, [`encrypted traffic with laptop ${BLOCKED}`]],
   ["nothing about a laptop's failure detection", { host: laptop, hasGossip: true }, []],
+  [
+    "no port for a host that UDP can't be sent to",
+    { host: laptop, tcpCause: "unheard" },
+    ["encrypted traffic with laptop uses TCP, which is slower, because no UDP arrives from there, as behind a firewall or an HTTP proxy"],
+  ],
   ["nothing after one lost round", { tcpCause: "untested" }, []],
   [
     "no port once UDP answers",

@@ -1,56 +1,71 @@
 // When a new pair of hosts gives up on UDP. test/sim/tcp-fallback.test.ts has whole hosts.
 import { expect, it } from "vitest";
+import type { Outgoing } from "../../../../src/keys/paths/paths.ts";
 import { TcpPath } from "../../../../src/keys/paths/tcp-path.ts";
 import { streamAddress } from "../../../../src/net/stream-address.ts";
 
-/** Returns after how many rounds without an answer by UDP a new pair uses its stream. */
-function roundsUntilTcp({ isHeardOnUdp }: { isHeardOnUdp: boolean }): number {
-  const path = new TcpPath(streamAddress(2), 0);
-  path.heardOf({ address: "192.0.2.2", port: 4500 });
+const STREAM = streamAddress(2);
+const UDP = { address: "192.0.2.2", port: 4500 };
+
+/** A pair that has begun to doubt UDP. */
+function doubting({ hasUdpPlace = true } = {}) {
+  const path = new TcpPath(STREAM, 0);
+  if (hasUdpPlace) path.heardOf(UDP);
   path.test(0);
-  for (let round = 0; round < 10; round++) {
-    const nowMs = round * 1000;
-    if (isHeardOnUdp) path.heardOnUdp();
-    const onStream = path.tick(nowMs, { isBusy: true, isHeard: round > 0 }).at(-1)!;
-    if (path.chosen !== null) return round;
-    if (onStream.to === "peer" && onStream.note.kind === "ping") path.answered(onStream.note.number, nowMs);
-  }
-  return Number.POSITIVE_INFINITY;
+  const answer = (pings: readonly Outgoing[], place: typeof UDP, nowMs: number): void => {
+    for (const ping of pings) {
+      if (ping.to === "peer" && ping.note.kind === "ping" && ping.place.address === place.address) path.answered(ping.note.number, nowMs);
+    }
+  };
+  const tick = (round: number): Outgoing[] => path.tick(round * 1000, { isBusy: true, isHeard: true });
+  const shown = (): string => (path.chosen === null ? "udp" : path.cause);
+  return { path, answer, tick, shown };
 }
 
-it("moves to TCP after one round if nothing has come by UDP", () => {
-  expect(roundsUntilTcp({ isHeardOnUdp: false })).toBe(1);
-});
-
-it("gives UDP all its rounds if a slow handshake has come that way", () => {
-  expect(roundsUntilTcp({ isHeardOnUdp: true })).toBe(3);
-});
-
-/** Returns why a new pair uses TCP after each round, or "udp". `udpAnswers`: for each round. */
-function causesWith(udpAnswers: readonly boolean[]): string[] {
-  const stream = streamAddress(2);
-  const path = new TcpPath(stream, 0);
-  path.heardOf({ address: "192.0.2.2", port: 4500 });
-  path.test(0);
+/** Returns why a pair uses TCP after each round, or "udp". `udpAnswers`: for each round. */
+function causesWith(udpAnswers: readonly boolean[], { isFirstPath = true, hasUdpPlace = true } = {}): string[] {
+  const { path, answer, tick, shown } = doubting({ hasUdpPlace });
   return udpAnswers.map((isOpen, round) => {
-    const nowMs = round * 1000;
-    for (const ping of path.tick(nowMs, { isBusy: true, isHeard: round > 0 })) {
-      if (ping.to !== "peer" || ping.note.kind !== "ping") continue;
-      if (isOpen || ping.place?.address === stream.address) path.answered(ping.note.number, nowMs);
-    }
-    return path.chosen === null ? "udp" : path.cause;
+    const exchange = (pings: readonly Outgoing[]): void => {
+      if (isOpen) answer(pings, UDP, round * 1000);
+      answer(pings, STREAM, round * 1000);
+    };
+    exchange(tick(round));
+    exchange(path.race(round * 1000, isFirstPath));
+    return shown();
   });
 }
 
-it("only calls UDP blocked after three lost rounds", () => {
-  expect(causesWith([false, false, false, false])).toEqual(["udp", "untested", "untested", "blocked"]);
+it("moves a new pair to TCP as soon as the stream has won the race, and only calls UDP blocked after three lost rounds", () => {
+  expect(causesWith([false, false, false, false])).toEqual(["untested", "untested", "untested", "blocked"]);
 });
 
-it("never calls UDP blocked if a busy host has lost one round", () => {
-  expect(new Set(causesWith([false, ...Array(5).fill(true)]))).toEqual(new Set(["udp", "recovering"]));
+it("gives UDP all its rounds if something has come that way", () => {
+  expect(causesWith([false, false, false, false], { isFirstPath: false })).toEqual(["udp", "udp", "udp", "blocked"]);
+});
+
+it("returns a new pair to UDP at its first answer, if a busy host has lost the race", () => {
+  expect(causesWith([false, true])).toEqual(["untested", "udp"]);
 });
 
 it("stops calling UDP blocked at its first answer, until it loses three rounds again", () => {
   const causes = causesWith([false, false, false, false, true, false, false, false, false]);
   expect(causes.slice(3)).toEqual(["blocked", ...Array(4).fill("recovering"), "blocked"]);
+});
+
+it("doesn't call UDP blocked if it has nowhere to send pings to", () => {
+  expect(causesWith([false, false, false, false], { hasUdpPlace: false }).at(-1)).toBe("unheard");
+});
+
+it.each([true, false])("stays on UDP if a peer that was down for long first answers on the stream (first path: %s)", (isFirstPath) => {
+  const { path, answer, tick, shown } = doubting();
+  for (let round = 0; round < 5; round++) tick(round);
+  answer(tick(5), STREAM, 5000);
+  const race = path.race(5000, isFirstPath);
+  tick(6);
+  expect(shown()).toBe("udp");
+  answer(race, UDP, 6100);
+  answer(race, STREAM, 6100);
+  tick(7);
+  expect(shown()).toBe("udp");
 });
