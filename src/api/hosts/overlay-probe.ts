@@ -34,20 +34,31 @@ export const probeTimes = (isFirst: boolean): Pick<UdpProbeOptions, "leastMs" | 
 /** How long a host that doesn't listen sends, before it checks whether the other host has answered. */
 const BURST_MS = 50;
 
-/** For a host that needs no open ports: sends the word until the other host has answered. Returns null if this process can't send it. */
+/** How long a host listens for a program that is starting. Six words arrive in that time. */
+export const BRIEF_MS = 300;
+
+/**
+ * For a host that needs no open ports: sends the word until the other host has answered. `wasSteady`: it was never too busy for that.
+ * Returns null if this process can't send it.
+ */
 export async function sendUntil(
   { probeUdpPorts }: OverlayProbing,
   what: Pick<UdpProbeOptions, "from" | "to" | "word" | "ports" | "sourcePorts">,
   answer: Promise<unknown>,
-): Promise<readonly number[] | null> {
+): Promise<{ readonly wasSteady: boolean } | null> {
   let isAnswered = false;
   const end = (): void => {
     isAnswered = true;
   };
   answer.then(end, end);
+  let wasSteady = true;
   try {
-    while (!isAnswered) await probeUdpPorts({ ...what, ownPorts: [], leastMs: BURST_MS, mostMs: BURST_MS });
-    return [];
+    while (!isAnswered) {
+      const begunMs = performance.now();
+      await probeUdpPorts({ ...what, ownPorts: [], leastMs: BURST_MS, mostMs: BURST_MS });
+      wasSteady &&= performance.now() - begunMs < 2 * BURST_MS;
+    }
+    return { wasSteady };
   } catch {
     return null;
   }
@@ -130,21 +141,24 @@ export async function shutForOverlays(
 /**
  * The same for a roaming host, which only needs the other host's port for ESP. `ask` makes that host listen there and on its cluster port,
  * and it answers as soon as the word has arrived at both. Its port for VXLAN is often closed, and waiting for that would take seconds.
+ * `isHurried`: a program waits, so a brief test is enough if this host wasn't busy.
  */
 export async function shutForRoaming(
   probing: OverlayProbing,
   own: string,
   { address, clusterPort, name }: { readonly address: string; readonly clusterPort: number; readonly name: string },
   word: string,
-  ask: () => Promise<Heard>,
+  ask: (brief: boolean) => Promise<Heard>,
+  isHurried: boolean,
 ): Promise<Phrase[]> {
   const { espPort } = probing;
   const what = { from: own, to: address, word, ports: [clusterPort, espPort], sourcePorts: [randomSourcePort(), espPort] };
   // A host that was busy for a moment gets a second chance.
-  for (let tries = 2; tries > 0; tries--) {
-    const answer = ask();
+  for (const brief of [isHurried, false]) {
+    const answer = ask(brief);
     const [sent, { heard, able }] = await Promise.all([sendUntil(probing, what, answer), answer]);
     if (sent === null || !able || heard.includes(espPort)) return [];
+    if (brief && sent.wasSteady) break;
   }
   return [shut("encrypted", espPort, `of ${name} is closed to this host`, address)];
 }

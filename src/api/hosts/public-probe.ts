@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import type { PublicAddress } from "../../cluster/rows.ts";
 import { randomSourcePort } from "../../net/source-ports.ts";
 import { isIpv6 } from "../../net/text.ts";
-import { type Heard, type OverlayProbing, probeTimes, sendUntil } from "./overlay-probe.ts";
+import { BRIEF_MS, type Heard, type OverlayProbing, probeTimes, sendUntil } from "./overlay-probe.ts";
 
 /** What the calling host asks of the other. */
 export interface PublicProbe {
@@ -12,6 +12,8 @@ export interface PublicProbe {
   readonly ports: number[];
   /** Whether the caller sends it too. */
   readonly listens: boolean;
+  /** Whether to listen only briefly. Absent: no. */
+  readonly brief?: boolean;
 }
 
 /** One of the two hosts. */
@@ -41,6 +43,7 @@ async function exchange(
       ...{ from: own.address, to, word, ports, ...probeTimes(isFirst) },
       // A host that only listens is done as soon as the word has arrived.
       ...(ports.length === 0 && { leastMs: 0 }),
+      ...(probe.brief && { mostMs: BRIEF_MS }),
       sourcePorts: ports.map(() => randomSourcePort()),
       ownPorts: probe.listens ? [own.port, probing.espPort] : [],
     })
@@ -60,12 +63,16 @@ export async function answerPublicProbe(
   return { heard: [...(heard ?? [])], able: heard !== null };
 }
 
-/** Returns in sentences which public ports of the two hosts are closed to the other. `name`: "host db-1". */
+/**
+ * Returns in sentences which public ports of the two hosts are closed to the other. `name`: "host db-1". `isHurried`: as for
+ * `shutForRoaming`.
+ */
 export async function shutAtPublic(
   probing: OverlayProbing,
   own: ProbedEnd,
   other: ProbedEnd & { readonly name: string },
   ask: (word: string, probe: PublicProbe) => Promise<Heard>,
+  isHurried: boolean,
 ): Promise<string[]> {
   const word = randomBytes(WORD_BYTES).toString("hex");
   const heard = { here: new Set<number>(), there: new Set<number>() };
@@ -84,15 +91,17 @@ export async function shutAtPublic(
     there: { ports: portsOf(own.public), listens: other.public !== undefined },
   };
   // A host that was busy for a moment gets a second chance.
-  for (let tries = 2; tries > 0 && missing().length > 0; tries--) {
-    const answer = ask(word, probes.there);
+  for (const brief of [isHurried, false]) {
+    if (missing().length === 0) break;
+    const answer = ask(word, { ...probes.there, brief });
     const { ports, listens } = probes.here;
     const sent = { from: own.address, to: other.address, word, ports, sourcePorts: ports.map(() => randomSourcePort()) };
     const ownPart = listens ? exchange(probing, own, other.address, word, probes.here, true) : sendUntil(probing, sent, answer);
     const [here, there] = await Promise.all([ownPart, answer]);
     if (here === null || !there.able) return [];
-    for (const port of here) heard.here.add(port);
     for (const port of there.heard) heard.there.add(port);
+    if (Array.isArray(here)) for (const port of here) heard.here.add(port);
+    else if (brief && here.wasSteady) break;
   }
   return missing();
 }

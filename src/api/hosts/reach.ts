@@ -198,6 +198,7 @@ async function hail(request: ReachRequest, probing: OverlayProbing, { here, ther
     { address: own, port: request.port, public: here },
     { name: `manager ${there.address}`, address: there.address, port, public: there },
     (word, publicProbe) => caller.call("enrolment", "Hail", { secret, word, publicProbe, reached: reached ? JSON.stringify(reached) : "" }),
+    request.hasFreePorts === true,
   );
   return { shut: [], bypassed };
 }
@@ -219,10 +220,10 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
   using direct = new Caller(placeOf({ address, clusterPort: port }), () => ({ authority }), "manager");
   const word = randomBytes(WORD_BYTES).toString("hex");
   // Only ESP crosses a NAT, and only as replies.
-  const probe = isRoaming ? { publicProbe: { ports: [], listens: true } } : { vxlanPort: probing.vxlanPort };
+  const probe = (brief: boolean) => (isRoaming ? { publicProbe: { ports: [], listens: true, brief } } : { vxlanPort: probing.vxlanPort });
   const name = `manager ${address}`;
-  const ask = async () =>
-    await direct.call("enrolment", "Hail", { secret, word, ...probe }).catch((error: Error) => {
+  const ask = async (brief = false) =>
+    await direct.call("enrolment", "Hail", { secret, word, ...probe(brief) }).catch((error: Error) => {
       const isAway = error instanceof WeftError && error.code === "UNAVAILABLE" && !manager.startsWith(`${bracketed(address)}:`);
       if (!isAway) throw error;
       throw unavailable(
@@ -230,7 +231,7 @@ async function directReach(request: ReachRequest, knocked: Knocked, probing: Ove
       );
     });
   if (isRoaming) {
-    const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask);
+    const closed = await shutForRoaming(probing, own, { address, clusterPort: port, name }, word, ask, request.hasFreePorts === true);
     return { shut: [], bypassed: closed.map((one) => render(one)), isRoaming };
   }
   const hasPlain = !knocked.onlyEncrypted;

@@ -27,8 +27,8 @@ export async function testUdpPorts(udp: UdpPorts, options: UdpProbeOptions): Pro
     const senders: UdpPort[] = [];
     // Other source ports are random, and the system knows which are free.
     for (const port of sourcePorts) senders.push(await open(port === ESP_UDP_PORT ? port : 0));
-    const startedMs = performance.now();
-    while (performance.now() - startedMs < (heard.size === ownPorts.length ? leastMs : mostMs)) {
+    // Only the pauses count. A process that was blocked hasn't read its sockets in that time.
+    for (let waitedMs = 0; waitedMs < (heard.size === ownPorts.length ? leastMs : mostMs); waitedMs += AGAIN_MS) {
       for (const [at, port] of ports.entries()) senders[at]!.send(said, to, port);
       await wait(AGAIN_MS);
     }
