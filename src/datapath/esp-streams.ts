@@ -3,6 +3,8 @@
 import type { DatapathState } from "./datapath-state.ts";
 import { STREAM_HANDED, STREAM_ROOM, type StreamRoom } from "./messages.ts";
 
+const UNCONFIRMED_MAX_BYTES = 8192;
+
 export interface StreamPort {
   isOpen(): boolean;
   open(): Promise<void>;
@@ -14,6 +16,8 @@ export class EspStreams {
   readonly #state: DatapathState;
   readonly #port: StreamPort;
   readonly #counters = new Map<number, Int32Array>();
+  /** What the worker was sent since the last request that it has to reply to. */
+  #unconfirmedBytes = 0;
 
   constructor(state: DatapathState, port: StreamPort) {
     this.#state = state;
@@ -55,8 +59,16 @@ export class EspStreams {
     Atomics.sub(counters, STREAM_HANDED, Math.min(length, Atomics.load(counters, STREAM_HANDED)));
   }
 
-  /** Takes ownership of the records' buffer. Resolves when the engine has processed them, or can't. */
-  async receive(member: number, records: Uint8Array<ArrayBuffer>): Promise<void> {
+  /** Takes ownership of the records' buffer. While little waits for the engine, nothing has to wait for its reply. */
+  receive(member: number, records: Uint8Array<ArrayBuffer>): Promise<void> | void {
+    this.#unconfirmedBytes += records.length;
+    if (this.#unconfirmedBytes > UNCONFIRMED_MAX_BYTES || !this.#port.isOpen()) return this.#receiveConfirmed(member, records);
+    this.#state.shards[0]?.client.tell({ kind: "receiveRecords", member, records }, [records.buffer]);
+  }
+
+  /** Resolves when the engine has processed these records and all before them, or can't. */
+  async #receiveConfirmed(member: number, records: Uint8Array<ArrayBuffer>): Promise<void> {
+    this.#unconfirmedBytes = 0;
     try {
       if (!this.#port.isOpen()) await this.#port.open();
       await this.#state.firstShard.client.request({ kind: "receiveRecords", member, records }, [records.buffer]);

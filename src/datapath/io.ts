@@ -8,7 +8,7 @@ import type { OpenTap } from "../ports/tap.ts";
 import type { UnderlaySockets } from "../ports/underlay.ts";
 import type { Veths } from "../ports/veths.ts";
 import type { OpenPortDeclaration, TapPortDeclaration } from "./declarations.ts";
-import type { WorkerStart } from "./messages.ts";
+import type { RecordsNotice, WorkerStart } from "./messages.ts";
 
 /** The loop of one shard, which reads requests from a message port and answers there. */
 export interface ShardLoop {
@@ -24,7 +24,8 @@ export interface DatapathIo {
   /** Whether BPF programs can forward flows between its ports. */
   readonly hasFastPath: boolean;
   compileEngine(): Promise<WebAssembly.Module>;
-  startShard(start: WorkerStart, messages: MessagePort): ShardLoop;
+  /** A shard in the caller's thread passes ESP for the TCP streams to `onRecords`, and sends no message for it. */
+  startShard(start: WorkerStart, messages: MessagePort, onRecords: (notice: RecordsNotice) => void): ShardLoop;
   /** The functions for the underlay are those of src/ports/underlay.ts and esp.ts. */
   openUnderlay(
     namespace: string | null,

@@ -214,7 +214,15 @@ export interface Protocol {
 export type Kind = keyof Protocol;
 export type Request = { [K in Kind]: Protocol[K]["request"] }[Kind];
 
-export type ToWorker = { readonly id: number; readonly request: Request } | { readonly captured: number };
+/** A request without an id gets no reply. */
+export type ToWorker = { readonly id: number | null; readonly request: Request } | { readonly captured: number };
+
+/** ESP for a TCP stream. */
+export interface RecordsNotice {
+  readonly notice: "stream-records";
+  readonly member: number;
+  readonly records: Uint8Array;
+}
 
 export type Notice =
   | { readonly notice: "ready"; readonly wakeFd: number; readonly abiVersion: number; readonly cipher: CipherInfo }
@@ -223,8 +231,7 @@ export type Notice =
   /** The contents of ESP_EVENTS or UNKNOWN_SPIS, header included. */
   | { readonly notice: "esp-events"; readonly events: Uint8Array<ArrayBuffer> }
   | { readonly notice: "handshakes"; readonly handshakes: readonly ReceivedHandshake[] }
-  /** ESP for a TCP stream. */
-  | { readonly notice: "stream-records"; readonly member: number; readonly records: Uint8Array }
+  | RecordsNotice
   /** Records of REFUSALS. */
   | { readonly notice: "refused"; readonly refusals: Uint8Array<ArrayBuffer> }
   /** Records of CALLS. */

@@ -41,7 +41,7 @@ export class ShardClient {
     const start: WorkerStart = { ...settings, clockOriginMs: threadsOriginMs(), bell };
     this.#port = port1;
     this.#bell = new Int32Array(bell);
-    this.#loop = io.startShard(start, port2);
+    this.#loop = io.startShard(start, port2, options.onNotice);
     this.#port.on("message", (message: FromWorker) => this.#receive(message));
     this.#exited = this.#loop.ended.then((reason) => this.#ended(reason));
   }
@@ -73,6 +73,11 @@ export class ShardClient {
       this.#waiting.set(id, { resolve, reject });
       this.#send({ id, request: request as Request }, transfer);
     });
+  }
+
+  /** Sends a request whose reply would only cost a wake-up. Nobody learns if it fails. */
+  tell(request: Request, transfer: readonly ArrayBuffer[]): void {
+    if (this.#death === null) this.#send({ id: null, request }, transfer);
   }
 
   /** Acknowledges captured records. The worker reads this with the next message, so it isn't woken up. */

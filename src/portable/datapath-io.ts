@@ -7,7 +7,7 @@ import { forbidden, WeftError } from "../base/errors.ts";
 import { ENGINE_RELEASE_PATH } from "../base/paths.ts";
 import type { OpenPortDeclaration, TapPortDeclaration } from "../datapath/declarations.ts";
 import type { DatapathIo, ShardLoop } from "../datapath/io.ts";
-import type { WorkerStart } from "../datapath/messages.ts";
+import type { RecordsNotice, WorkerStart } from "../datapath/messages.ts";
 import { machineSockets } from "../net/machine-sockets.ts";
 import type { EspTransport } from "../ports/esp.ts";
 import { portError } from "../ports/port.ts";
@@ -54,8 +54,8 @@ export class PortableIo implements DatapathIo {
     }
   }
 
-  startShard(start: WorkerStart, messages: MessagePort): ShardLoop {
-    this.#shard = new EventLoopShard(start, messages, this.#channels);
+  startShard(start: WorkerStart, messages: MessagePort, onRecords: (notice: RecordsNotice) => void): ShardLoop {
+    this.#shard = new EventLoopShard(start, messages, this.#channels, onRecords);
     return this.#shard;
   }
 

@@ -15,18 +15,13 @@ import { addressOf, clusterHosts, hostOnLink, init } from "../support/topologies
 
 const SERVER = `require("net").createServer((socket) => socket.on("error", () => {}).write("hello")).listen(7, () => console.log("ready"))`;
 const ON_SIGNALS = /^for \(const signal .*/m.exec(readFileSync(join(ROOT, "docs/programs.md"), "utf8"))![0];
-/**
- * It connects in both IP versions, and throws when its input ends. On a busy machine, its traffic may start on the TCP fallback, where an
- * exiting process can't send anything. So it waits for UDP.
- */
+/** It connects in both IP versions, and throws when its input ends. */
 const PROGRAM = `(async () => {
   const [library, name, token, manager] = process.argv.slice(1);
   const host = await require(library).startHost({ name, settings: { resolvConf: "/dev/null" } });
   await host.cluster.join({ token, managers: [manager] });
   const app = await host.createProgram({ network: "lab" });
   for (const address of ["10.53.0.9", "fd53::9"]) await require("events").once(app.connect(7, address), "data");
-  const usesTcp = async () => (await host.cluster.listNodes()).nodes.some(({ way }) => way?.overTcp);
-  while (await usesTcp()) await require("timers/promises").setTimeout(100);
   process.stdin.resume().on("end", () => { throw new Error("a bug"); });
   ${ON_SIGNALS}
   console.log("connected");
@@ -80,6 +75,20 @@ test.each([
   },
   120_000,
 );
+
+test("its own host also closes them over the TCP fallback", async () => {
+  await runner.must(["nft", "add table inet shut; add chain inet shut in { type filter hook input priority 0; }"]);
+  await runner.must(["nft", "add rule inet shut in meta l4proto udp drop"]);
+  try {
+    const job = await connectedJob("walled");
+    expect(await openConnections()).toBe(2);
+    job.stdin!.end();
+    await once(job, "exit");
+    await expect.poll(openConnections, { timeout: 20_000 }).toBe(0);
+  } finally {
+    await runner.must(["nft", "delete table inet shut"]);
+  }
+}, 120_000);
 
 test("after kill -9, the server's host ends them when the program is removed, and keeps those of others", async () => {
   const [killed] = await Promise.all([connectedJob("killed"), connectedJob("alive")]);

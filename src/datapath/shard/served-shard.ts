@@ -4,7 +4,7 @@ import { type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import { POLLED_MS } from "../../../wasm/shared/layout.ts";
 import { threadsMs, wallClockNs } from "../../base/clock.ts";
 import type { Aead, Poller } from "../../ports/native.ts";
-import type { CipherInfo, FromWorker, Notice, ToWorker, WorkerStart } from "../messages.ts";
+import type { CipherInfo, FromWorker, Notice, RecordsNotice, ToWorker, WorkerStart } from "../messages.ts";
 import { createMemory } from "../module.ts";
 import { openAead } from "./aead.ts";
 import { Shard } from "./shard.ts";
@@ -18,6 +18,8 @@ export class ServedShard {
   isRunning = true;
   /** After a trap, the engine is empty and would drop frames. Until this time, the loop waits for tables instead. 0: it doesn't wait. */
   replayUntilMs = 0;
+  /** Gets ESP for the TCP streams, in a thread that has them. Null: it is sent as a message. */
+  onRecords: ((notice: RecordsNotice) => void) | null = null;
   readonly #port: MessagePort;
 
   /** Tells the main thread that it is ready. `createAead`: returns the ciphers that run outside the engine. */
@@ -60,7 +62,8 @@ export class ServedShard {
 
   #notify(notice: Notice, transfer?: readonly ArrayBuffer[]): void {
     if (notice.notice === "rebuilt") this.replayUntilMs = performance.now() + REPLAY_WAIT_MS;
-    this.#post(notice, transfer);
+    if (notice.notice === "stream-records" && this.onRecords !== null) this.onRecords(notice);
+    else this.#post(notice, transfer);
   }
 
   /** Answers all messages that have arrived. */
@@ -78,9 +81,9 @@ export class ServedShard {
         const reply = shard.execute(request, transfer);
         if (request.kind === "apply" && request.generation === shard.generation) this.replayUntilMs = 0;
         if (request.kind === "stop") this.isRunning = false;
-        this.#post({ id, reply }, transfer);
+        if (id !== null) this.#post({ id, reply }, transfer);
       } catch (error) {
-        this.#post({ id, failure: error instanceof Error ? error.message : String(error) });
+        if (id !== null) this.#post({ id, failure: error instanceof Error ? error.message : String(error) });
       }
     }
   }

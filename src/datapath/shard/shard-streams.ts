@@ -4,7 +4,7 @@ import * as abi from "../../../wasm/shared/abi.ts";
 import { IOVECS, RX_ARENA, TX_RING } from "../../../wasm/shared/layout.ts";
 import { HEADROOM, RX_BATCH_BYTES, RX_BATCH_MAX, TAILROOM } from "../../../wasm/shared/limits.ts";
 import { ESP_UDP_PORT } from "../../../wasm/shared/protocol.ts";
-import { OWN_STREAM_ADDRESS, streamAddress } from "../../net/stream-address.ts";
+import { OWN_STREAM_ADDRESS } from "../../net/stream-address.ts";
 import { RECORD_HEADER_BYTES, recordsIn, writeRecordHeader } from "../../net/stream-records.ts";
 import { addressBytes } from "../address-codec.ts";
 import { rxDescriptor, type Views } from "../memory.ts";
@@ -97,7 +97,6 @@ export class ShardStreams {
   /** Fills the receive ring as a poll would, and yields the number of descriptors whenever a batch is complete. */
   *receive(port: number, member: number, records: Uint8Array): Generator<number> {
     const { data, bytes } = this.#views;
-    const sender = addressBytes(streamAddress(member).address);
     let at = RX_ARENA;
     let count = 0;
     for (const { datagrams, segment } of recordsIn(records)) {
@@ -108,7 +107,8 @@ export class ShardStreams {
       }
       const offset = at + HEADROOM;
       bytes.set(datagrams, offset);
-      bytes.set(sender, offset + abi.RX_SENDER_ADDRESS);
+      bytes.set(OWN_ADDRESS, offset + abi.RX_SENDER_ADDRESS);
+      data.setUint32(offset + abi.RX_SENDER_ADDRESS + MEMBER_IN_ADDRESS, member);
       bytes.set(OWN_ADDRESS, offset + abi.RX_LOCAL_ADDRESS);
       data.setUint16(offset + abi.RX_SENDER_PORT, ESP_UDP_PORT, true);
       data.setUint8(offset + abi.RX_TOS, 0);

@@ -4,7 +4,7 @@
 // A round forwards until the queues are empty, or for a few milliseconds. So the API and the embedding program keep their turns.
 import type { MessagePort } from "node:worker_threads";
 import type { ShardLoop } from "../../datapath/io.ts";
-import type { WorkerStart } from "../../datapath/messages.ts";
+import type { RecordsNotice, WorkerStart } from "../../datapath/messages.ts";
 import { ServedShard } from "../../datapath/shard/served-shard.ts";
 import { Context } from "../../tcp/context.ts";
 import type { Channel } from "./channel.ts";
@@ -23,6 +23,7 @@ export class EventLoopShard implements ShardLoop {
   readonly #messages: MessagePort;
   readonly #poller: ChannelPoller;
   readonly #served: ServedShard;
+  readonly #onRecords: (notice: RecordsNotice) => void;
   /** The host's. Rounds run there, and not in the context of whoever sends a frame. */
   readonly #context = new Context();
   #isEnded = false;
@@ -30,22 +31,34 @@ export class EventLoopShard implements ShardLoop {
   #timer: NodeJS.Timeout | undefined;
   #timerAtMs = Infinity;
 
-  constructor(start: WorkerStart, messages: MessagePort, channels: ReadonlyMap<number, Channel>) {
+  constructor(
+    start: WorkerStart,
+    messages: MessagePort,
+    channels: ReadonlyMap<number, Channel>,
+    onRecords: (notice: RecordsNotice) => void,
+  ) {
     this.#messages = messages;
     this.#poller = new ChannelPoller(channels, () => this.wake());
     this.#served = new ServedShard(start, messages, this.#poller, () => new NodeCiphers());
+    this.#onRecords = onRecords;
+    this.#served.onRecords = onRecords;
   }
 
   wake(): void {
     if (!this.#isEnded) this.#next ??= this.#context.run(() => setImmediate(() => this.#round()));
   }
 
-  /** Runs rounds until the queues are empty. */
+  /** Runs rounds until the queues are empty. A TCP stream gets all its records at once, because TLS only takes one write in a turn. */
   forwardNow(): void {
+    const notices: RecordsNotice[] = [];
+    this.#served.onRecords = (notice) => notices.push(notice);
     for (let rounds = 0; rounds < LAST_ROUNDS_MAX && this.#next !== null && !this.#isEnded; rounds++) {
       clearImmediate(this.#next);
       this.#round();
     }
+    this.#served.onRecords = this.#onRecords;
+    for (const [member, all] of Map.groupBy(notices, ({ member }) => member))
+      this.#onRecords({ notice: "stream-records", member, records: Buffer.concat(all.map(({ records }) => records)) });
   }
 
   async terminate(): Promise<void> {
