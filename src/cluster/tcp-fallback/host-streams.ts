@@ -1,7 +1,10 @@
 // The streams of one kind between this host and one other. Either host may connect, so there can be two. One of them sends.
+//
+// A loss on a connection without load leaves TCP with a slow start threshold of a few segments, and nothing can reset that. On a long path,
+// the next transfer would crawl for many seconds. So such a stream is replaced while it is quiet. The host that has connected does so
+// again, and changes over when its TLS handshake ends. The other host changes over when it accepts the connection, so nothing is lost.
 import type { Duplex } from "node:stream";
-import type { Clock } from "../../base/clock.ts";
-import { Stream } from "./stream.ts";
+import { Stream, type StreamEvents, type StreamTime } from "./stream.ts";
 
 /** A stream that this host has opened stays so long after it was last needed. */
 const LEASE_MS = 60_000;
@@ -9,27 +12,33 @@ const LEASE_MS = 60_000;
 const RETRY_MAX_MS = 30_000;
 /** If this host's own connection takes longer than this, it also asks the other host for one. */
 const ASK_AFTER_MS = 500;
+/** A stream is only replaced on a path that is this long, after a second with fewer bytes, and this often. */
+const RENEWAL = { roundMs: 15, quietBytes: 32 * 1024, everyMs: 30_000 } as const;
 
-export interface HostStreamsOptions {
-  readonly clock: Pick<Clock, "monotonicMs">;
+export interface HostStreamsOptions extends StreamTime, Pick<StreamEvents, "receive"> {
+  /** Whether it carries transfers, for which TCP's history matters. */
+  readonly hasTransfers: boolean;
   /** Null: this host can't connect to the other. */
   connect(): Duplex | null;
   /** Asks the other host to connect to this one. */
   askToConnect(): void;
-  receive(records: Uint8Array<ArrayBuffer>): Promise<void>;
   /** How many more bytes can be sent. Null: there is no stream. */
   roomChanged(bytes: number | null): void;
   opened(): void;
   closed(reason: string): void;
 }
 
-type Direction = "outbound" | "inbound";
+/** `successor`: still connects, to replace the outbound one. `replaced`: delivers what was in flight, until the other host closes it. */
+type StreamRole = "outbound" | "inbound" | "successor" | "replaced";
 
 export class HostStreams {
   readonly #options: HostStreamsOptions;
-  readonly #streams = new Map<Direction, Stream>();
+  readonly #streams = new Map<StreamRole, Stream>();
   #sender: Stream | null = null;
   #neededMs = Number.NEGATIVE_INFINITY;
+  #renewedMs = Number.NEGATIVE_INFINITY;
+  /** What the sender had carried at the last tick. */
+  #carriedBytes = 0;
   /** Since when a stream has been needed in vain, and when to try again. */
   #attempts: { readonly sinceMs: number; readonly nextMs: number } | null = null;
 
@@ -62,21 +71,19 @@ export class HostStreams {
     if (this.isOpen || (this.#attempts !== null && nowMs < this.#attempts.nextMs)) return;
     const sinceMs = this.#attempts?.sinceMs ?? nowMs;
     this.#attempts = { sinceMs, nextMs: nowMs + Math.min((nowMs - sinceMs) / 4, RETRY_MAX_MS) };
-    this.#connect();
+    this.#connect("outbound");
     if (!this.#streams.has("outbound") || nowMs - sinceMs >= ASK_AFTER_MS) this.#options.askToConnect();
   }
 
-  /** Call this when the other host has asked for a stream. It has none, so one that seems open here is dead. */
+  /** Call this when the other host has asked for a stream. One that seems open here is dead, or needs replacing. */
   connectBack(): void {
     this.#neededMs = this.#options.clock.monotonicMs();
-    const outbound = this.#streams.get("outbound");
-    if (outbound?.isOpen) outbound.close("the other host has lost it");
-    this.#connect();
+    this.#connect(this.#streams.get("outbound")?.isOpen ? "successor" : "outbound");
   }
 
-  #connect(): void {
-    const socket = this.#streams.has("outbound") ? null : this.#options.connect();
-    if (socket !== null) this.#add("outbound", socket);
+  #connect(role: "outbound" | "successor"): void {
+    const socket = this.#streams.has(role) || this.#streams.has("successor") ? null : this.#options.connect();
+    if (socket !== null) this.#add(role, socket);
   }
 
   accept(socket: Duplex): void {
@@ -84,28 +91,46 @@ export class HostStreams {
     this.#add("inbound", socket);
   }
 
-  #add(direction: Direction, socket: Duplex): void {
-    const stream: Stream = new Stream(socket, this.#options.clock, {
+  #add(role: StreamRole, socket: Duplex): void {
+    const stream: Stream = new Stream(socket, this.#options, {
       receive: this.#options.receive,
+      connected: () => {
+        if (role === "successor") this.#changeOverTo(stream);
+      },
       changed: () => this.#chooseSender(),
       opened: () => {
         this.#chooseSender();
         this.#options.opened();
       },
       closed: (reason) => {
-        this.#streams.delete(direction);
+        for (const [key, one] of this.#streams) if (one === stream) this.#streams.delete(key);
+        if (this.#sender === stream) this.#sender = null;
         this.#options.closed(reason);
         this.#chooseSender();
       },
     });
-    this.#streams.set(direction, stream);
+    this.#streams.set(role, stream);
     this.#chooseSender();
+  }
+
+  #changeOverTo(successor: Stream): void {
+    this.#streams.get("replaced")?.close("it has been replaced");
+    const outbound = this.#streams.get("outbound");
+    if (outbound !== undefined) this.#streams.set("replaced", outbound);
+    this.#streams.delete("successor");
+    this.#streams.set("outbound", successor);
+    successor.isOpen = true;
+    if (this.#sender === outbound) this.#sender = successor;
+    this.#chooseSender();
+    this.#options.opened();
   }
 
   /** An open stream stays the sender, so that datagrams don't overtake each other. */
   #chooseSender(): void {
-    const all = [...this.#streams.values()];
-    if (!this.isOpen || !all.includes(this.#sender!)) this.#sender = all.find(({ isOpen }) => isOpen) ?? all[0] ?? null;
+    if (!this.isOpen) {
+      const all = [...this.#streams.values()];
+      this.#sender = all.find(({ isOpen }) => isOpen) ?? all[0] ?? null;
+    }
     if (this.isOpen) this.#attempts = null;
     this.#options.roomChanged(this.#sender?.room ?? null);
   }
@@ -114,6 +139,17 @@ export class HostStreams {
   tick(): void {
     if (!this.#isNeeded) this.#streams.get("outbound")?.close("it is no longer needed");
     for (const stream of [...this.#streams.values()]) stream.closeIfSilent();
+    if (this.#options.hasTransfers && this.#sender !== null) this.#renewAfterLoss(this.#sender);
+  }
+
+  #renewAfterLoss(sender: Stream): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    const isQuiet = sender.carriedBytes - this.#carriedBytes < RENEWAL.quietBytes;
+    this.#carriedBytes = sender.carriedBytes;
+    if (!isQuiet || sender.roundMsAfterLoss < RENEWAL.roundMs || nowMs - this.#renewedMs < RENEWAL.everyMs) return;
+    this.#renewedMs = nowMs;
+    if (sender === this.#streams.get("inbound")) this.#options.askToConnect();
+    else this.#connect("successor");
   }
 
   close(reason: string): void {

@@ -1,7 +1,8 @@
 // One connection that carries datagrams in both directions. The receiver acknowledges records once it has processed them, so the sender's
-// window also limits what waits there.
+// window also limits what waits there. A few short records are acknowledged together with the answer to them, if that comes soon: a write
+// of its own would wake both hosts once more, and Node would hold the answer back until the next turn of its event loop.
 import type { Duplex } from "node:stream";
-import type { Clock } from "../../base/clock.ts";
+import type { Clock, Timers } from "../../base/clock.ts";
 import { encodeAcknowledgement } from "../../net/stream-records.ts";
 import { freeBuffers } from "./free-buffers.ts";
 import { RecordReader } from "./record-reader.ts";
@@ -13,10 +14,19 @@ const STALL_MS = 5000;
 const IDLE_MS = 120_000;
 /** Reading pauses while this much waits to be processed. */
 const UNPROCESSED_MAX_BYTES = 1024 * 1024;
+/** An acknowledgement of fewer bytes waits for so long. */
+const DELAYED = { bytes: 8192, ms: 5 } as const;
+
+export interface StreamTime {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly timers: Timers;
+}
 
 export interface StreamEvents {
-  /** Takes ownership of the records. The next call comes after this one has resolved. */
-  receive(records: Uint8Array<ArrayBuffer>): Promise<void>;
+  /** Takes ownership of the records. If it returns a promise, the next call comes after that has resolved. */
+  receive(records: Uint8Array<ArrayBuffer>): Promise<void> | void;
+  /** Called when the TLS handshake has ended here, so that the other host gets further writes without a delay. */
+  connected(): void;
   opened(): void;
   /** Called when `room` has changed. */
   changed(): void;
@@ -26,25 +36,33 @@ export interface StreamEvents {
 export class Stream {
   /** Whether the other host has sent anything, which shows that it has accepted this one. */
   isOpen = false;
+  /** The bytes of records in both directions. */
+  carriedBytes = 0;
   readonly #socket: Duplex;
   readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #timers: Timers;
   readonly #events: StreamEvents;
   readonly #window = new SendWindow();
   readonly #reader = new RecordReader();
   /** When something last arrived, or when this host began to wait for that. */
   #heardMs: number;
+  /** The bytes that have been processed, but not acknowledged, and when the first of them arrived. */
+  #owedBytes = 0;
+  #owedSinceMs = 0;
+  #isTimerSet = false;
   #isDelivering = false;
   #isClosed = false;
 
-  constructor(socket: Duplex, clock: Pick<Clock, "monotonicMs">, events: StreamEvents) {
+  constructor(socket: Duplex, { clock, timers }: StreamTime, events: StreamEvents) {
     this.#socket = socket;
     this.#clock = clock;
+    this.#timers = timers;
     this.#events = events;
     this.#heardMs = clock.monotonicMs();
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
     socket.on("error", (error) => this.close(error.message));
     for (const event of ["end", "close"]) socket.on(event, () => this.close("the other host has closed it"));
-    socket.write(encodeAcknowledgement(0));
+    socket.write(encodeAcknowledgement(0), (error) => error || this.#isClosed || events.connected());
   }
 
   /** How many more bytes it takes. */
@@ -52,13 +70,41 @@ export class Stream {
     return this.#window.room;
   }
 
+  /** The base RTT, if the connection has probably lost a segment while it had no load. Otherwise 0. */
+  get roundMsAfterLoss(): number {
+    return this.#window.wasLate ? this.#window.roundMs : 0;
+  }
+
   /** Takes ownership of the records. The caller has checked `room`. */
   send(records: Uint8Array): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.isOpen && this.#window.unacknowledged === 0) this.#heardMs = nowMs;
     this.#window.sent(records.length, nowMs);
-    this.#write(records);
+    this.carriedBytes += records.length;
+    const takesAcknowledgement = this.#owedBytes > 0 && records.length < DELAYED.bytes;
+    this.#write(takesAcknowledgement ? Buffer.concat([this.#takeAcknowledgement(), records]) : records);
     this.#events.changed();
+  }
+
+  #takeAcknowledgement(): Buffer {
+    const acknowledgement = encodeAcknowledgement(this.#owedBytes);
+    this.#owedBytes = 0;
+    return acknowledgement;
+  }
+
+  /** A timer that is set stays, because a new one for each packet costs more than one that finds nothing due. */
+  #acknowledgeWhenDue(): void {
+    if (this.#isTimerSet || this.#owedBytes === 0) return;
+    const leftMs = this.#owedSinceMs + DELAYED.ms - this.#clock.monotonicMs();
+    if (leftMs <= 0) {
+      this.#write(this.#takeAcknowledgement());
+      return;
+    }
+    this.#isTimerSet = true;
+    this.#timers.after(Math.ceil(leftMs), () => {
+      this.#isTimerSet = false;
+      this.#acknowledgeWhenDue();
+    });
   }
 
   #write(bytes: Uint8Array): void {
@@ -89,8 +135,13 @@ export class Stream {
       const bytes = this.#reader.completeBytes;
       const records = this.#reader.take();
       this.#socket.resume();
-      await this.#events.receive(records);
-      this.#write(encodeAcknowledgement(bytes));
+      const processed = this.#events.receive(records);
+      if (processed !== undefined) await processed;
+      this.carriedBytes += bytes;
+      if (this.#owedBytes === 0) this.#owedSinceMs = this.#heardMs;
+      this.#owedBytes += bytes;
+      if (this.#owedBytes >= DELAYED.bytes) this.#write(this.#takeAcknowledgement());
+      else this.#acknowledgeWhenDue();
     }
     this.#isDelivering = false;
   }

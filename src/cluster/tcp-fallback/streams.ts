@@ -17,7 +17,8 @@ const TICK_MS = 1000;
 
 /** What sends and receives the datagrams. `member`: the other host's number. */
 export interface StreamUser {
-  receive(member: number, records: Uint8Array<ArrayBuffer>): Promise<void>;
+  /** A promise holds further records back. */
+  receive(member: number, records: Uint8Array<ArrayBuffer>): Promise<void> | void;
   /** How many more bytes `send` takes. Null: there is no stream. */
   setRoom?(member: number, bytes: number | null): void;
   opened?(member: number): void;
@@ -101,6 +102,8 @@ export class Streams {
     let attempts = 0;
     const streams = new HostStreams({
       clock,
+      timers,
+      hasTransfers: kind === "esp",
       connect: () => {
         const places = nearFamilyFirst(placesOf(replica.nodes.get(id) ?? node, replica.nodes.get(self)), addresses);
         return places.length === 0 ? null : wire.connectStream!(places[attempts++ % places.length]!, identity(), id, kind);

@@ -92,6 +92,30 @@ describe("the window", () => {
     expect(saturate(window, { mbit: 300, roundTripMs: 40 }, 7000).mbit).toBeGreaterThan(285);
   });
 
+  it("has room for a transfer's first bursts on a long path", () => {
+    const window = new SendWindow();
+    window.sent(100, 0);
+    window.acknowledged(100, 250);
+    expect(window.room).toBeGreaterThan(1_000_000);
+  });
+
+  it("keeps its size through quiet rounds", () => {
+    const window = new SendWindow();
+    saturate(window, { mbit: 300, roundTripMs: 20 });
+    for (let nowMs = 6000; nowMs < 9000; nowMs += 100) {
+      window.sent(100, nowMs);
+      window.acknowledged(100, nowMs + 20);
+    }
+    const bytesPerRoundTrip = 750_000;
+    expect(window.room).toBeGreaterThan(3 * bytesPerRoundTrip);
+  });
+
+  it("follows a path that has become slower", () => {
+    const window = new SendWindow();
+    saturate(window, { mbit: 300, roundTripMs: 20 });
+    expect(saturate(window, { mbit: 40, roundTripMs: 20 }, 6000).waitedMs).toBeLessThan(90);
+  });
+
   it("doesn't grow by acknowledgements of what wasn't sent", () => {
     const window = new SendWindow();
     const { room } = window;
@@ -103,9 +127,25 @@ describe("the window", () => {
 describe("the streams to one host", () => {
   function streamsTo({ canConnect = true } = {}) {
     const state = { nowMs: 0, asked: 0, room: null as number | null, sockets: [] as Duplex[], closed: [] as string[] };
-    const socket = (): Duplex => new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => done() });
+    const timers: (() => void)[] = [];
+    const writes: { readonly socket: Duplex; readonly bytes: Buffer }[] = [];
+    const socket = (): Duplex =>
+      new Duplex({
+        read: () => {},
+        write(chunk, _encoding, done) {
+          writes.push({ socket: this, bytes: Buffer.from(chunk) });
+          done();
+        },
+      });
     const streams = new HostStreams({
       clock: { monotonicMs: () => state.nowMs },
+      timers: {
+        after: (_, run) => {
+          timers.push(run);
+          return () => {};
+        },
+      },
+      hasTransfers: true,
       connect: () => {
         if (canConnect) state.sockets.push(socket());
         return state.sockets.at(-1) ?? null;
@@ -129,8 +169,76 @@ describe("the streams to one host", () => {
         if (isNeeded) streams.need();
       }
     };
-    return { state, streams, answer, pass, socket };
+    /** Sends a short record, which is acknowledged after this time. */
+    const exchange = async (ms: number): Promise<void> => {
+      streams.sender!.send(RECORD);
+      state.nowMs += ms;
+      await answer(RECORD.length);
+    };
+    return { state, streams, timers, writes, answer, exchange, pass, socket };
   }
+
+  const RECORD = encodeRecord(Buffer.from("ping"));
+
+  it("acknowledges a short record together with its answer, or else after a delay", async () => {
+    const { state, streams, timers, writes } = streamsTo();
+    streams.need();
+    state.sockets[0]!.push(RECORD);
+    await turn();
+    streams.sender!.send(RECORD);
+    state.sockets[0]!.push(RECORD);
+    await turn();
+    const acknowledgement = encodeAcknowledgement(RECORD.length);
+    expect(writes.slice(1).map(({ bytes }) => bytes)).toEqual([Buffer.concat([acknowledgement, RECORD])]);
+    expect(timers).toHaveLength(1);
+    state.nowMs += 5;
+    timers[0]!();
+    expect(writes.at(-1)!.bytes).toEqual(acknowledgement);
+  });
+
+  it("frees a long write's buffer once the socket has taken it", async () => {
+    const { streams } = streamsTo();
+    streams.need();
+    const records = Buffer.allocUnsafeSlow(20_000);
+    streams.sender!.send(records);
+    await turn();
+    expect(records.buffer.detached).toBe(true);
+  });
+
+  it("replaces a quiet stream after a loss on a long path, and sends on the old one until the new one is connected", async () => {
+    const { state, streams, writes, exchange, pass } = streamsTo();
+    streams.need();
+    for (const ms of [250, 500, 250]) await exchange(ms);
+    pass(1, true);
+    streams.sender!.send(RECORD);
+    expect(writes.at(-1)!.socket).toBe(state.sockets[0]);
+    await turn();
+    streams.sender!.send(RECORD);
+    expect(writes.at(-1)!.socket).toBe(state.sockets[1]);
+    expect(streams.isOpen).toBe(true);
+    expect(state.closed).toEqual([]);
+  });
+
+  it("asks for that if the other host has connected, and at most twice a minute", async () => {
+    const { state, streams, exchange, pass, socket } = streamsTo();
+    state.sockets.push(socket());
+    streams.accept(state.sockets[0]!);
+    for (const ms of [250, 500, 250]) await exchange(ms);
+    pass(60, true);
+    expect(state.asked).toBe(2);
+    expect(state.sockets).toHaveLength(1);
+  });
+
+  it.each([
+    ["with jitter", [250, 300, 250]],
+    ["after a loss on a short path", [1, 200, 1]],
+  ])("keeps a stream %s", async (_, roundTripsMs) => {
+    const { state, streams, exchange, pass } = streamsTo();
+    streams.need();
+    for (const ms of roundTripsMs) await exchange(ms);
+    pass(5, true);
+    expect(state.sockets).toHaveLength(1);
+  });
 
   it("has no room while the other host acknowledges nothing, and connects again after five seconds", async () => {
     const { state, streams, answer, pass } = streamsTo();
