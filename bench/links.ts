@@ -6,7 +6,7 @@ import { checkoutOf, OTHERS } from "./builds.ts";
 import { distantHosts, type Link, useLink } from "./line.ts";
 import { netstackProgram, weftProgram, withServer } from "./program-pair.ts";
 import { throughput } from "./tcp.ts";
-import { tcpFallbackPair } from "./tcp-fallback.ts";
+import { reconnect, tcpFallbackPair } from "./tcp-fallback.ts";
 import { soon } from "./time.ts";
 import { lab, type Subject, weftPair } from "./topology.ts";
 import { tunnelPair } from "./tunnels.ts";
@@ -27,7 +27,8 @@ export const unable =
   UNKNOWN.length === 0 ? null : `is left out: WEFT_BENCH_LINKS has ${UNKNOWN.join(", ")}: use ${Object.keys(ALL_LINKS).join(", ")}`;
 export const LINKS = unable === null ? CHOSEN : [];
 export const BARE = "no tunnel";
-export const TUNNELS = ["encrypted", "over TCP", "plain", "wireguard-go", ...OTHERS];
+const OVER_TCP = "over TCP";
+export const TUNNELS = ["encrypted", OVER_TCP, "plain", "wireguard-go", ...OTHERS];
 export const PROGRAMS = "programs";
 export const NETSTACK = "programs, with netstack";
 export const subjects = LINKS.flatMap((link) => [BARE, ...TUNNELS, PROGRAMS, NETSTACK].map((path) => `${link}: ${path}`));
@@ -41,6 +42,7 @@ export const metrics = {
 /** Slow start takes this long, and isn't counted. */
 const OMITTED_S = 1;
 const NET = "10.238.0";
+const TCP_HOSTS = { prefix: "lt", net: "10.235.0" };
 const PROGRAM_HOSTS = { prefix: "lp", net: "10.238.1" };
 
 async function prepare(): Promise<Record<string, Subject | undefined>> {
@@ -53,7 +55,7 @@ async function prepare(): Promise<Record<string, Subject | undefined>> {
     encrypted,
     plain,
   };
-  paths["over TCP"] = await tcpFallbackPair("lt", "10.235.0", distantHosts);
+  paths[OVER_TCP] = await tcpFallbackPair(TCP_HOSTS.prefix, TCP_HOSTS.net, distantHosts);
   paths["wireguard-go"] = wireguard;
   for (const [index, name] of OTHERS.entries())
     paths[name] = (await weftPair(`l${index}`, `10.239.${index}`, checkoutOf(name), distantHosts))[1];
@@ -86,6 +88,7 @@ export async function measure(subject: string, { seconds }: { seconds: number })
   prepared ??= prepare();
   const path = (await prepared)[name]!;
   await useLink(link);
+  if (name === OVER_TCP) await reconnect(path, TCP_HOSTS.prefix, TCP_HOSTS.net);
   const stream = throughput(path, 1, seconds, ["--omit", String(OMITTED_S)]);
   const [{ gbps }, loadedMs] = await Promise.all([stream, ping(path, OMITTED_S + Math.ceil(seconds))]);
   return { mbps: gbps * 1000, loadedMs };

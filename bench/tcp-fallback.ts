@@ -11,6 +11,17 @@ export async function blockUdp(prefix: string): Promise<void> {
   for (const side of ["a", "b"]) await lab.run(prefix + side, ["nft", BLOCK_UDP]);
 }
 
+const PING_SECONDS = "30";
+
+const awaitAnswers = ({ client, address }: Subject) => run(inNamespace(client, ["ping", "-nq", "-c", "3", "-w", PING_SECONDS, address]));
+
+/** Restarts the worker, so that the pair has a new connection. TCP judges a link by what it remembers of earlier ones. */
+export async function reconnect(pair: Subject, prefix: string, net: string): Promise<void> {
+  await lab.end(pair.daemons[1]!);
+  pair.daemons[1] = await startDaemon(`${prefix}b`, `${net}.2`);
+  await awaitAnswers(pair);
+}
+
 export async function tcpFallbackPair(prefix: string, net: string, createHosts: typeof twoHosts = twoHosts): Promise<Subject> {
   const manager = `${prefix}a`;
   const worker = `${prefix}b`;
@@ -25,8 +36,14 @@ export async function tcpFallbackPair(prefix: string, net: string, createHosts: 
     const attach = `bench,ip=10.213.2.${11 + index}`;
     await weft(host, ["sandbox", "create", "--netns", lab.namespacePath(`${host}1`), "--network", attach, `${host}1`]);
   }
-  const client = lab.namespacePath(`${manager}1`);
-  const address = "10.213.2.12";
-  await run(inNamespace(client, ["ping", "-nq", "-c", "3", "-w", "30", address]));
-  return { key: "weft-tcp", title: "Weft overlay, encrypted, over TCP", client, server: lab.namespacePath(`${worker}1`), address, daemons };
+  const pair = {
+    key: "weft-tcp",
+    title: "Weft overlay, encrypted, over TCP",
+    client: lab.namespacePath(`${manager}1`),
+    server: lab.namespacePath(`${worker}1`),
+    address: "10.213.2.12",
+    daemons,
+  };
+  await awaitAnswers(pair);
+  return pair;
 }
