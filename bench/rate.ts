@@ -37,9 +37,12 @@ export async function offer(
   } finally {
     counted = await sink.end();
   }
-  const { received } = JSON.parse(counted);
+  const arrived: { received: number; doubled: number; seconds: number } = JSON.parse(counted);
+  const received = arrived.received - arrived.doubled;
+  // In overload, queues fill, and the sink's own holds 100,000 datagrams. The time in which they drain counts too.
+  const receivedPps = received / Math.max(blast.seconds, arrived.seconds);
   const offered = blast.sent + blast.refused;
-  return { loss: 1 - received / offered, offeredPps: offered / blast.seconds, receivedPps: received / blast.seconds };
+  return { loss: 1 - received / offered, offeredPps: offered / blast.seconds, receivedPps };
 }
 
 export async function measure(subject: Subject, options: { seconds: number }): Promise<Record<keyof typeof metrics, number>> {
