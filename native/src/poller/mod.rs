@@ -12,6 +12,7 @@
 //   transmit   write, writev and sendmmsg out of the memory
 //   scheduler  which port is next
 //   pace       when to spin or sleep
+//   moderation when a TAP rests so that its frames gather
 //   slice      how soon the thread runs when it is woken
 //   calls      the three calls of every batch, by bare N-API
 //   stats      what was done, and which errors there were
@@ -22,6 +23,7 @@ mod cut;
 mod delayed;
 mod layout;
 mod machine;
+mod moderation;
 mod pace;
 mod ports;
 mod ready;

@@ -106,6 +106,13 @@ impl Pace {
         }
     }
 
+    /// Records that the poller has waited for a resting port. Spinning wouldn't have brought its frames earlier.
+    pub fn note_rest(&mut self) {
+        if self.idle_since.take().is_some() {
+            self.waited(Duration::MAX);
+        }
+    }
+
     /// Records the length of a batch.
     #[inline]
     pub fn note_batch(&mut self, bytes: u32) {

@@ -2,7 +2,7 @@
 //
 //   open     it is read in each turn
 //   faulty   there was an error that may pass (EIO while a TAP is down): it is read only when epoll reports a change
-//   resting  it is not read for a moment, because its floods cost others too much
+//   resting  it is not read for a moment, because its floods cost others too much, or so that its frames gather
 //   muted    it has failed for good (EBADFD: the interface was deleted). It is kept until `remove`, and `failed` reports it once
 
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -10,6 +10,7 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use nix::errno::Errno;
 
 use super::machine::Machine;
+use super::moderation::Moderation;
 use super::receive::MessageLength;
 use crate::fast_path::Attachment;
 use crate::sockets;
@@ -52,6 +53,7 @@ pub struct Port {
     pub state: State,
     /// The length of the messages that a socket receives.
     pub message: MessageLength,
+    pub moderation: Moderation,
     /// The index of the veth to its sandbox, or 0.
     pub veth: u32,
 }

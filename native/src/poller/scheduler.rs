@@ -5,7 +5,7 @@
 // In one turn a port gets only its share. A port that fills a whole batch is last in the next one, and ports that found too little room are
 // first. So a flood on one port delays others by one batch at most.
 //
-// A port may have to rest if its floods cost others too much. It is not read then.
+// A port may have to rest if its floods cost others too much, or so that its frames gather (moderation.rs). It is not read then.
 //
 // If no port has data, pace.rs decides whether to spin or to sleep in epoll.
 
@@ -19,6 +19,7 @@ use nix::time::{ClockId, clock_gettime};
 use super::delayed::Delayed;
 use super::layout::PollerLayout;
 use super::machine::Machine;
+use super::moderation::Moderation;
 use super::pace::Pace;
 use super::ports::{Kind, Port, Ports, Reading, State};
 use super::ready::Ready;
@@ -30,12 +31,25 @@ use crate::node::descriptor::{duplicate, set_nonblocking};
 use crate::node::error::{SystemError, SystemResult};
 use crate::node::memory::Memory;
 
-/// The longest sleep while a port is resting.
-const REST_TICK_MS: i32 = 1;
 /// With up to this many ports, each is tried without asking epoll.
 const FEW_PORTS: usize = 4;
 /// Even then, epoll is asked once in this many polls, to notice the eventfd and faulty ports.
 const EPOLL_EVERY: u64 = 16;
+
+/// A time in which a port isn't read.
+struct Rest {
+    number: u16,
+    end: Instant,
+    /// Whether it also ends with the port's one-way stream.
+    is_for_stream: bool,
+}
+
+impl Rest {
+    fn is_over(&self, now: Instant, ports: &Ports) -> bool {
+        let has_stream = || ports.get(self.number).is_some_and(|port| port.moderation.is_stream());
+        self.end <= now || (self.is_for_stream && !has_stream())
+    }
+}
 
 pub struct Scheduler {
     ready: Ready,
@@ -46,8 +60,7 @@ pub struct Scheduler {
     pub stats: Stats,
     /// With few ports, the index of the first to try.
     first: usize,
-    /// Resting ports, and until when they rest.
-    resting: Vec<(u16, Instant)>,
+    resting: Vec<Rest>,
     /// Machines with part of their last frame, or a frame that has already been read, still waiting here.
     busy: Vec<u16>,
     /// The two ports with the most recent frames. A request and its response arrive on different ports.
@@ -121,7 +134,14 @@ impl Scheduler {
         watched.map_err(|errno| SystemError::new("epoll_ctl", format!("port {port}, descriptor {}", fds[0]), errno))?;
         self.ports.insert(
             number,
-            Port { kind, fds: owned, state: State::Open, message: MessageLength::default(), veth: 0 },
+            Port {
+                kind,
+                fds: owned,
+                state: State::Open,
+                message: MessageLength::default(),
+                moderation: Moderation::default(),
+                veth: 0,
+            },
             reading,
         );
         Ok(())
@@ -147,21 +167,31 @@ impl Scheduler {
         Some(port)
     }
 
-    /// Doesn't read an open port for this time.
+    /// Doesn't read an open or resting port for this time.
     pub fn rest(&mut self, port: u32, duration: Duration) {
         let Ok(number) = u16::try_from(port) else { return };
-        if self.ports.get(number).is_some_and(|port| port.state == State::Open) {
-            self.watch(number, State::Resting);
-            self.resting.push((number, Instant::now() + duration));
+        if self.ports.get(number).is_some_and(|port| matches!(port.state, State::Open | State::Resting)) {
+            self.begin_rest(Rest { number, end: Instant::now() + duration, is_for_stream: false });
         }
     }
 
+    fn begin_rest(&mut self, rest: Rest) {
+        self.watch(rest.number, State::Resting);
+        self.resting.retain(|other| other.number != rest.number);
+        self.resting.push(rest);
+    }
+
+    /// Reads the ports whose rest is over.
     fn end_rests(&mut self) {
         let now = Instant::now();
-        while let Some(index) = self.resting.iter().position(|(_, end)| *end <= now) {
-            let (number, _) = self.resting.swap_remove(index);
+        while let Some(index) = self.resting.iter().position(|rest| rest.is_over(now, &self.ports)) {
+            let Rest { number, .. } = self.resting.swap_remove(index);
             if self.ports.get(number).is_some_and(|port| port.state == State::Resting) {
                 self.watch(number, State::Open);
+                self.pace.note_rest();
+                // Otherwise a stream could go on with one frame for each rest.
+                self.receiver.alone = false;
+                self.serve(number, false);
             }
         }
     }
@@ -175,19 +205,16 @@ impl Scheduler {
         let in_stream = self.receiver.count() > 1 || self.pace.in_stream();
         self.receiver.begin(layout);
         self.stats.polls += 1;
-        if !self.resting.is_empty() {
-            self.end_rests();
-        }
         let brought = self.collect();
         // In a stream, nobody waits for a single frame, and forwarding one costs as much as forwarding many.
         self.receiver.alone = !in_stream;
         // After a wake, the caller must read its messages first.
         if !brought && timeout_ms != 0 && !self.ready.is_woken() && !self.spin() {
             self.stats.sleeps += 1;
-            let is_long = !self.resting.is_empty() && !(0..=REST_TICK_MS).contains(&timeout_ms);
-            self.ready.wake_at(self.transmitter.delayed.next_due());
-            self.sleep(if is_long { REST_TICK_MS } else { timeout_ms });
-            self.send_due();
+            let rest_ends = self.resting.iter().map(|rest| rest.end);
+            self.ready.wake_at(rest_ends.chain(self.transmitter.delayed.next_due()).min());
+            self.sleep(timeout_ms);
+            self.serve_due();
             self.serve_waiting();
             self.note_traffic();
         }
@@ -269,9 +296,17 @@ impl Scheduler {
         self.ready.take_wake()
     }
 
+    /// Does the work that has waited for its time.
+    fn serve_due(&mut self) {
+        self.send_due();
+        if !self.resting.is_empty() {
+            self.end_rests();
+        }
+    }
+
     /// Runs one turn without sleeping. Reports whether there is data.
     fn collect(&mut self) -> bool {
-        self.send_due();
+        self.serve_due();
         for number in std::mem::take(&mut self.busy) {
             self.serve(number, false);
         }
@@ -357,7 +392,8 @@ impl Scheduler {
         loop {
             let slice_ms = if timeout_ms < 0 { presence::BEAT_MS } else { timeout_ms.min(presence::BEAT_MS) };
             self.wait(slice_ms);
-            let has_work = !self.ready.is_empty() || self.ready.is_woken() || !self.transmitter.delayed.is_empty();
+            let has_timer = !self.transmitter.delayed.is_empty() || !self.resting.is_empty();
+            let has_work = !self.ready.is_empty() || self.ready.is_woken() || has_timer;
             if has_work || slice_ms == timeout_ms {
                 return;
             }
@@ -394,7 +430,11 @@ impl Scheduler {
                 turn
             }
         };
-        let received = self.receiver.count() > before;
+        let frames = self.receiver.count() - before;
+        let received = frames > 0;
+        let rest_end = if is_tap && received { port.moderation.note_received(frames, Instant::now) } else { None };
+        // A TAP that has used its whole share has more.
+        let rest_end = rest_end.filter(|_| frames < layout.per_tap);
         if received && self.latest[1] != number {
             self.latest = [self.latest[1], number];
         }
@@ -405,6 +445,7 @@ impl Scheduler {
             // Reading didn't clear the error state, and epoll would keep reporting it.
             Turn::Done if is_error && !received && !was_faulty => self.watch(number, State::Faulty),
             _ if was_faulty && received => self.watch(number, State::Open),
+            Turn::Done if let Some(end) = rest_end => self.begin_rest(Rest { number, end, is_for_stream: true }),
             _ => {}
         }
         false

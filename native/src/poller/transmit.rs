@@ -236,6 +236,7 @@ impl Transmitter {
         let at = self.run.iovecs;
         let bytes = self.translate(at, first, count, batch)?;
         let fd = port.receiver();
+        port.moderation.note_sent();
         batch.stats.send_calls += 1;
         let written = match &self.iovecs[at..at + count as usize] {
             // SAFETY: the iovec was translated from checked offsets of the engine's memory.

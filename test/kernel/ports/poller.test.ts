@@ -526,6 +526,40 @@ describe("ports", () => {
     rig.poller.rest(99, 1000);
   });
 
+  it("rest for the time that was asked for last", async () => {
+    const namespace = await namespaces.create("a");
+    const rig = newRig([4, 5]);
+    rig.poller.addUdp(4, [await udp(namespace, "127.0.0.1", { gro: false })]);
+    rig.poller.addUdp(5, [await udp(namespace, "0.0.0.0", { port: 4790 })]);
+    rig.poller.rest(4, 1);
+    rig.poller.rest(4, 600_000_000);
+    expect(rig.send([{ port: 5, parts: [bytes(10)], destination: mapped("127.0.0.1"), destinationPort: 4789 }])).toEqual([0]);
+    expect(rig.receive(20)).toEqual([]);
+  });
+
+  it("bring all of a TAP's one-way stream, in order", async () => {
+    const rounds = 80;
+    const perRound = 100;
+    // With Ethernet, IPv4, UDP and two bytes. The kernel also sends other frames.
+    const frameBytes = abi.VNET_HEADER_LENGTH + 14 + 20 + 8 + 2;
+    const namespace = await namespaces.create("a");
+    const rig = newRig([1, 4]);
+    rig.poller.addTap(1, await tapIn(namespace));
+    rig.poller.addUdp(4, [await udp(namespace, "10.9.0.2")]);
+    // A multicast address needs no neighbour.
+    const to = { port: 4, destination: mapped("239.1.1.1"), destinationPort: 9 };
+    for (let round = 0; round < rounds; round++) {
+      const payloads = Array.from({ length: perRound }, (_, index) => Buffer.from([round, index]));
+      rig.send(payloads.map((payload) => ({ ...to, parts: [payload] })));
+      const frames: Buffer[] = [];
+      while (frames.length < perRound) {
+        const batch = rig.receive(60_000);
+        frames.push(...batch.map(({ bytes }) => bytes).filter(({ length }) => length === frameBytes));
+      }
+      expect(frames.map((frame) => frame.subarray(-2))).toEqual(payloads);
+    }
+  });
+
   it("bring no more than the batch's bytes and a message, once it is known how long messages are", async () => {
     const namespace = await namespaces.create("a");
     const rig = newRig([4, 5], new PollerRig(undefined, { ...RIG_LAYOUT, batchBytes: 131072 }));
