@@ -4,18 +4,23 @@
 //! cheap: a ring visits all of its pages over time, and transparent huge pages commit them at once. So this file
 //! replaces the buffers, through the accessor that ../smoltcp.patch adds. That works because a socket keeps no
 //! position within them, and only derives its window's scale from the first receive buffer.
+//!
+//! A stalled connection keeps its buffer. So each gets only what it can use (demand.rs), and only a part of what is
+//! left of the budget. The buffers of further connections then shrink gradually.
 
 use smoltcp::socket::tcp::{Socket, SocketBuffer};
-use std::cell::RefCell;
+use std::cell::Cell;
 
 pub type Ring = SocketBuffer<'static>;
 
-/// Enough for 400 Mbit/s at a round-trip time of 20 ms.
-pub const LARGE_BYTES: usize = 1 << 20;
-/// The most that a connection gets while all large buffers are in use.
-pub const SMALL_BYTES: usize = 1 << 15;
-/// The number of large buffers for each direction.
-const LARGE_COUNT: usize = 32;
+/// Enough for 130 Mbit/s at a round-trip time of 250 ms.
+pub const LARGEST_BYTES: usize = 4 << 20;
+/// What a connection may have even if the budget is used up.
+const ASSURED_BYTES: usize = 32 << 10;
+/// For each direction.
+const BUDGET_BYTES: usize = 40 << 20;
+/// One buffer takes at most an eighth of the rest.
+const SHARES: usize = 8;
 
 #[derive(Clone, Copy)]
 pub enum Direction {
@@ -23,57 +28,54 @@ pub enum Direction {
     Send,
 }
 
-#[derive(Default)]
-struct Pool {
-    free: Vec<Ring>,
-    lent: usize,
-}
-
 thread_local! {
-    static POOLS: RefCell<[Pool; 2]> = RefCell::default();
+    static LENT_BYTES: [Cell<usize>; 2] = const { [Cell::new(0), Cell::new(0)] };
 }
 
-pub fn with_capacity(bytes: usize) -> Ring {
-    Ring::new(vec![0; bytes])
+/// Returns a buffer that isn't filled with zeros, which would take longer than handling a batch of segments.
+#[expect(clippy::uninit_vec)]
+fn allocate(bytes: usize) -> Ring {
+    let mut storage = Vec::with_capacity(bytes);
+    // SAFETY: The capacity is that large. A ring only returns bytes that were written to it, and WebAssembly's memory
+    // has no undefined values.
+    unsafe { storage.set_len(bytes) };
+    Ring::new(storage)
 }
 
-/// Takes new pages, which cost no memory until they are used. The allocator would write zeros to all of them.
-fn new_large() -> Ring {
-    const PAGE_BYTES: usize = 1 << 16;
-    let first_page = core::arch::wasm32::memory_grow::<0>(LARGE_BYTES / PAGE_BYTES);
-    assert_ne!(first_page, usize::MAX);
-    // SAFETY: The pages are new and zeroed, the allocator doesn't know them, and memory never shrinks.
-    Ring::new(unsafe { std::slice::from_raw_parts_mut((first_page * PAGE_BYTES) as *mut u8, LARGE_BYTES) })
+/// Returns a socket without buffers, whose window's scale suffices for the largest one.
+pub fn new_socket(open: impl FnOnce(&mut Socket<'static>)) -> Socket<'static> {
+    // smoltcp chooses a scale that reaches almost twice the size of this buffer.
+    let mut socket = Socket::new(allocate(LARGEST_BYTES / 2), allocate(0));
+    open(&mut socket);
+    *ring(&mut socket, Direction::Receive) = allocate(0);
+    socket
 }
 
-/// Returns a large buffer, even if that exceeds their number.
-pub fn large(direction: Direction) -> Ring {
-    POOLS.with_borrow_mut(|pools| {
-        let pool = &mut pools[direction as usize];
-        pool.lent += 1;
-        pool.free.pop().unwrap_or_else(new_large)
-    })
-}
-
-/// Returns a large buffer, or a small one if all of those are in use.
-pub fn largest(direction: Direction) -> Ring {
-    let is_free = POOLS.with_borrow(|pools| pools[direction as usize].lent < LARGE_COUNT);
-    if is_free { large(direction) } else { with_capacity(SMALL_BYTES) }
+/// Enlarges the socket's buffer, as far as the budget allows. A receive buffer mustn't have data beyond a gap.
+pub fn grow(socket: &mut Socket<'static>, direction: Direction, wanted_bytes: usize) {
+    let left = BUDGET_BYTES.saturating_sub(LENT_BYTES.with(|lent| lent[direction as usize].get()));
+    let share = 1 << (left / SHARES).max(ASSURED_BYTES).ilog2();
+    let bytes = wanted_bytes.next_power_of_two().min(share);
+    let old = ring(socket, direction);
+    if bytes > old.capacity() {
+        let mut larger = allocate(bytes);
+        let _ = old.read_allocated(0, larger.enqueue_many(old.len()));
+        replace(socket, direction, larger);
+    }
 }
 
 /// Takes the socket's buffer away, with whatever it contains.
 pub fn release(socket: &mut Socket<'static>, direction: Direction) {
-    let mut old = std::mem::replace(ring(socket, direction), with_capacity(0));
-    if old.capacity() == LARGE_BYTES {
-        old.clear();
-        POOLS.with_borrow_mut(|pools| {
-            pools[direction as usize].lent -= 1;
-            pools[direction as usize].free.push(old);
-        });
-    }
+    replace(socket, direction, allocate(0));
 }
 
-pub fn ring<'a>(socket: &'a mut Socket<'static>, direction: Direction) -> &'a mut Ring {
+fn replace(socket: &mut Socket<'static>, direction: Direction, new: Ring) {
+    let new_bytes = new.capacity();
+    let old = std::mem::replace(ring(socket, direction), new);
+    LENT_BYTES.with(|lent| lent[direction as usize].update(|bytes| bytes + new_bytes - old.capacity()));
+}
+
+fn ring<'a>(socket: &'a mut Socket<'static>, direction: Direction) -> &'a mut Ring {
     let [receive, send] = socket.buffers_mut();
     match direction {
         Direction::Receive => receive,

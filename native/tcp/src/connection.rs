@@ -4,7 +4,8 @@
 //! TCP is smoltcp's, except for recovery.rs. This file adjusts some segments, where smoltcp 0.14 would otherwise stall, lose data or
 //! panic. Each such place gives its reason.
 
-use crate::buffers::{self, Direction, LARGE_BYTES, SMALL_BYTES};
+use crate::buffers::{self, Direction, LARGEST_BYTES};
+use crate::demand::Demand;
 use crate::device::{self, Device, Nic};
 use crate::recovery::Recovery;
 use smoltcp::iface::{Config, Interface, SocketHandle, SocketSet};
@@ -17,7 +18,7 @@ use smoltcp::wire::{
 };
 
 /// smoltcp's clock runs this much faster than time. That makes its shortest retransmission timeout 200 ms, as in Linux,
-/// instead of a second. Reno doesn't depend on the clock, but CUBIC would become unfair to other traffic.
+/// instead of a second. ../smoltcp.patch divides CUBIC's constant by the cube of this number.
 pub const CLOCK_RATE: f64 = 5.0;
 const PROBE_INTERVAL: Duration = Duration::from_secs(CLOCK_RATE as u64);
 /// The first timeout for data if the handshake has measured no round trip: three seconds (RFC 6298 section 5.7).
@@ -54,6 +55,9 @@ pub struct Connection {
     remote: IpEndpoint,
     nic: Nic,
     recovery: Recovery,
+    demand: Demand,
+    /// When data was last in flight.
+    busy_at: Instant,
     pub was_established: bool,
     pub has_received_fin: bool,
     has_acknowledged_fin: bool,
@@ -86,18 +90,17 @@ impl Connection {
     /// A passive connection expects the peer's SYN as its first segment.
     pub fn new(local: IpEndpoint, remote: IpEndpoint, is_passive: bool, nic: Nic, seed: u64) -> Self {
         let mut interface = interface(nic, seed, Instant::ZERO);
-        // The window's scale follows from the size of this first buffer.
-        let mut socket = Socket::new(buffers::large(Direction::Receive), buffers::with_capacity(0));
-        socket.set_congestion_control(CongestionControl::Reno);
-        // Batches already save acknowledgements.
-        socket.set_ack_delay(None);
-        // If the addresses are unusable, the socket stays closed, which its owner sees.
-        if is_passive {
-            socket.listen(local).ok();
-        } else {
-            socket.connect(interface.context(), remote, local).ok();
-        }
-        buffers::release(&mut socket, Direction::Receive);
+        let socket = buffers::new_socket(|socket| {
+            socket.set_congestion_control(CongestionControl::Cubic);
+            // Batches already save acknowledgements.
+            socket.set_ack_delay(None);
+            // If the addresses are unusable, the socket stays closed, which its owner sees.
+            if is_passive {
+                socket.listen(local).ok();
+            } else {
+                socket.connect(interface.context(), remote, local).ok();
+            }
+        });
         let mut sockets = SocketSet::new(Vec::with_capacity(1));
         let handle = sockets.add(socket);
         Self {
@@ -108,6 +111,8 @@ impl Connection {
             remote,
             nic,
             recovery: Recovery::default(),
+            demand: Demand::default(),
+            busy_at: Instant::ZERO,
             was_established: false,
             has_received_fin: false,
             has_acknowledged_fin: false,
@@ -139,7 +144,7 @@ impl Connection {
     /// smoltcp derives the window from the buffer, so it needs one whenever it runs.
     fn borrow_receive_buffer(&mut self) {
         if self.socket().recv_capacity() == 0 {
-            *buffers::ring(self.socket(), Direction::Receive) = buffers::largest(Direction::Receive);
+            buffers::grow(self.sockets.get_mut(self.handle), Direction::Receive, self.demand.receive_bytes());
         }
     }
 
@@ -304,7 +309,7 @@ impl Connection {
     }
 
     fn receive_ack(&mut self, io: &mut Io, now: Instant, mut segment: TcpRepr, ack: TcpSeqNumber) {
-        let recent = 1..=LARGE_BYTES as isize;
+        let recent = 1..=LARGEST_BYTES as isize;
         let is_bare = segment.payload.is_empty() && segment.control != TcpControl::Fin;
         let oldest = self.unacknowledged();
         let queued = self.socket().send_queue();
@@ -339,6 +344,10 @@ impl Connection {
         let blocks = segment.sack_ranges.into_iter().flatten().map(|(start, end)| offset(start)..offset(end));
         let mss = self.mss();
         let taken = distance(oldest, new_oldest).max(0) as usize;
+        // A first block below the acknowledgement is a D-SACK (RFC 2883).
+        let reports_duplicate =
+            segment.sack_ranges[0].map_or(is_bare && acknowledged == 0, |(_, end)| offset(end) == 0);
+        self.recovery.judge_probe(self.sockets.get_mut(self.handle), now, taken, reports_duplicate);
         self.recovery.acknowledged(self.sockets.get_mut(self.handle), now, mss, taken, blocks);
     }
 
@@ -351,13 +360,16 @@ impl Connection {
         segment.control = TcpControl::None;
         // smoltcp trusts the window that it last announced, which can be larger than the buffer, and then panics.
         let room = distance(segment.seq_number, self.read_seq + self.socket().recv_capacity());
-        if !(1..=4 * LARGE_BYTES as isize).contains(&room) {
+        if !(1..=4 * LARGEST_BYTES as isize).contains(&room) {
             // An old byte makes it answer with its window.
             return self.feed(io, now, &TcpRepr { seq_number: self.read_seq - 1, payload: &[0], ..segment });
         }
         segment.payload = &segment.payload[..segment.payload.len().min(room as usize)];
-        // Otherwise the first acknowledgement after a gap would be no duplicate.
-        if segment.seq_number > self.received_end && self.segments_since_ack > 0 && !self.has_received_fin {
+        // Otherwise the answer to the first segment after a gap, or to a needless probe, would be no duplicate.
+        if (segment.seq_number > self.received_end || end <= self.received_end)
+            && self.segments_since_ack > 0
+            && !self.has_received_fin
+        {
             self.poll_egress(io, now);
         }
         self.received_end = self.received_end.max(segment.seq_number + segment.payload.len());
@@ -377,6 +389,7 @@ impl Connection {
         let socket: &mut Socket = self.sockets.get_mut(self.handle);
         let taken = socket.recv(|bytes| (bytes.len().min(most), &bytes[..bytes.len().min(most)])).unwrap_or_default();
         self.read_seq += taken.len();
+        self.demand.note_read(taken.len());
         taken
     }
 
@@ -384,16 +397,8 @@ impl Connection {
     pub fn write(&mut self, most: usize) -> &mut [u8] {
         let socket: &mut Socket = self.sockets.get_mut(self.handle);
         let wanted = socket.send_queue() + most;
-        if socket.may_send() && wanted > socket.send_capacity() && socket.send_capacity() < LARGE_BYTES {
-            let mut larger = match wanted {
-                ..=SMALL_BYTES => buffers::with_capacity(wanted.next_power_of_two()),
-                _ => buffers::largest(Direction::Send),
-            };
-            if larger.capacity() > socket.send_capacity() {
-                let old = buffers::ring(socket, Direction::Send);
-                let _ = old.read_allocated(0, larger.enqueue_many(old.len()));
-                *old = larger;
-            }
+        if socket.may_send() {
+            buffers::grow(socket, Direction::Send, wanted.min(self.demand.send_bytes(socket)));
         }
         let room = socket.send(|bytes| {
             let length = bytes.len().min(most);
@@ -425,12 +430,22 @@ impl Connection {
             // In LAST-ACK, smoltcp ignores window updates and duplicate acknowledgements, so the data goes first.
             socket.close();
         }
+        self.demand.update(self.sockets.get(self.handle), now);
+        // The window that this announces should follow from what the owner has just read.
+        self.release_empty_buffers();
         self.borrow_receive_buffer();
         if wishes.acknowledge && self.socket().state() == State::Established {
             self.acknowledge(io, now);
         }
+        if self.socket().flight_size() == 0 {
+            let pause = now - self.busy_at;
+            self.socket().resume_after(pause);
+        }
         self.resend_lost(io, now);
         self.poll_egress(io, now);
+        if self.socket().flight_size() > 0 {
+            self.busy_at = now;
+        }
         self.has_acknowledged_fin = self.has_received_fin;
         let mut next = self.interface.poll_at(now, &self.sockets);
         if next.is_none() && self.socket().send_queue() > 0 && self.socket().is_active() {

@@ -3,6 +3,7 @@
 
 mod buffers;
 mod connection;
+mod demand;
 mod device;
 mod recovery;
 

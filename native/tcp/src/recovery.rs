@@ -13,7 +13,7 @@ use std::ops::Range;
 /// A gap is lost once more than so many segments' worth of later bytes have arrived. Fewer may have overtaken it.
 const REORDERED_SEGMENTS: usize = 2;
 /// A peer can report any number of blocks. Forgetting the highest only causes needless retransmissions.
-const MOST_BLOCKS: usize = 128;
+const MOST_BLOCKS: usize = 1024;
 
 #[derive(Default)]
 pub struct Recovery {
@@ -32,6 +32,8 @@ pub struct Recovery {
     /// Since when the peer has reported nothing new. None: nothing is in flight, or a probe has been sent.
     quiet_since: Option<Instant>,
     has_probed: bool,
+    /// The end of the last probe, until it is known whether that has repaired a loss.
+    probe_end: Option<usize>,
 }
 
 impl Recovery {
@@ -60,6 +62,19 @@ impl Recovery {
             self.find_losses(socket, now, tolerance);
         }
         self.inform(socket);
+    }
+
+    /// Reduces the window if a probe has repaired a loss (RFC 8985 section 7.4). It has if the peer acknowledges later
+    /// bytes without reporting that it got the probe's bytes twice. Call it for each acknowledgement.
+    pub fn judge_probe(&mut self, socket: &mut Socket, now: Instant, bytes: usize, reports_duplicate: bool) {
+        let Some(end) = self.probe_end.take() else { return };
+        if reports_duplicate && bytes >= end {
+            return;
+        }
+        self.probe_end = end.checked_sub(bytes);
+        if self.probe_end.is_none() {
+            socket.reduce_window(now, socket.congestion_window());
+        }
     }
 
     fn advance(&mut self, bytes: usize) {
@@ -109,7 +124,8 @@ impl Recovery {
         }
         if self.episode_end == 0 || is_resent_lost {
             self.episode_end = data_in_flight(socket);
-            socket.reduce_window(now);
+            self.probe_end = None;
+            socket.reduce_window(now, socket.flight_size());
         }
     }
 
@@ -151,6 +167,8 @@ impl Recovery {
         self.has_probed = true;
         if self.arrived.is_empty() {
             socket.retransmit(now, data_in_flight(socket) - mss, mss);
+            // During a recovery, the window has been reduced already.
+            self.probe_end = (self.episode_end == 0).then(|| data_in_flight(socket));
         } else {
             // Whatever is still missing has had two round trips.
             self.resent_end = 0;

@@ -103,6 +103,11 @@ export class SimulatedPath {
     return await finished;
   }
 
+  /** Lets so much time pass. */
+  pass(ms: number): Promise<void> {
+    return this.until(new Promise((done) => this.#at(this.nowMs + ms, done)));
+  }
+
   connect(address: string = FAR[4]): Promise<{ client: TcpSocket; server: TcpSocket }> {
     return this.until(connected(this.stacks, address));
   }

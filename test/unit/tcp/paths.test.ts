@@ -138,7 +138,8 @@ it.each([1, 2, 3, 4])("keeps data intact if the peer reports blocks at random: s
     const addresses = { source: addressAt(packet, "source"), destination: addressAt(packet, "destination") };
     toNear(completeFrame({ ...macs, ...addresses, protocol: TCP, hopLimit: 64 }, segment));
   };
-  path.delayMs = () => (dice.chance(0.02) ? Infinity : 0);
+  // Blocks only count if they are in flight, so losses mustn't keep the window small from the start.
+  path.delayMs = () => (path.sentBytes > 1e5 && dice.chance(0.02) ? Infinity : 0);
   await path.transferMs(ends, 5e5);
   expect(path.sentBytes).toBeGreaterThan(5e5 + path.lostBytes);
 });

@@ -189,7 +189,7 @@ it("takes no more than its buffer from a peer that ignores the window", async ()
   await turns();
   const start = segmentOf(template)!.readUInt32BE(4);
   // The first segment is beyond the buffer, but within the window that smoltcp derives from its SYN.
-  for (const index of [1024, ...Array(1024).keys()]) {
+  for (const index of [256, ...Array(1024).keys()]) {
     segmentOf(template)!.writeUInt32BE((start + index * 1024) >>> 0, 4);
     repairChecksums(template);
     wire.far.receive(Buffer.from(template));
@@ -197,7 +197,7 @@ it("takes no more than its buffer from a peer that ignores the window", async ()
   server.on("data", () => {});
   await turns();
   expect(trapped).not.toHaveBeenCalled();
-  expect(server.bytesRead).toBe(2 ** 20);
+  expect(server.bytesRead).toBe(256 * 1024);
 });
 
 it("needs little memory and no timer for 1,000 idle connections, and is still fast for one", async () => {
