@@ -11,17 +11,27 @@ const LEAST_BYTES = 16 * 1024;
 const MOST_KEPT = 32;
 
 const free: ArrayBufferLike[] = [];
-const lent = new WeakSet<ArrayBufferLike>();
+/** Entries stay, because deleting them would make V8 rebuild the table in its old generation (young-copy.ts). */
+const isLent = new WeakMap<ArrayBufferLike, boolean>();
 
 /** Returns a buffer with undefined contents. */
 export function takeBuffer(length: number): Buffer {
   if (length < LEAST_BYTES || length > CAPACITY_BYTES) return Buffer.allocUnsafe(length);
   const memory = free.pop() ?? Buffer.allocUnsafeSlow(CAPACITY_BYTES).buffer;
-  lent.add(memory);
+  isLent.set(memory, true);
   return Buffer.from(memory, 0, length);
 }
 
 /** Gives back the whole buffer of which these bytes are a part. Bytes that aren't from `takeBuffer` are ignored. */
 export function giveBack({ buffer }: Uint8Array): void {
-  if (lent.delete(buffer) && free.length < MOST_KEPT) free.push(buffer);
+  if (!isLent.get(buffer)) return;
+  isLent.set(buffer, false);
+  if (free.length < MOST_KEPT) free.push(buffer);
+}
+
+const IS_NODE = process.versions.bun === undefined && process.versions.deno === undefined;
+
+/** Frees a buffer that Node has allocated, so that it doesn't count towards the next collection. One with other views is left to V8. */
+export function freeBuffer({ buffer, length }: Uint8Array): void {
+  if (IS_NODE && length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
 }

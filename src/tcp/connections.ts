@@ -1,6 +1,7 @@
 // The TCP connections of a stack, and the instance of the module that has them. Only connections with something to do are visited.
 import { OutOfMemory } from "../base/address-space.ts";
 import type { Clock, Timers } from "../base/clock.ts";
+import { youngCopy } from "../base/young-copy.ts";
 import { type Address, sameAddress } from "../net/address.ts";
 import { hasValidChecksum, type Packet, replyHeader, TCP } from "../net/packets.ts";
 import { Connection, type Surroundings } from "./connection.ts";
@@ -60,7 +61,7 @@ export class Connections implements Surroundings {
   readonly timers: Timers;
   readonly #options: ConnectionsOptions;
   readonly #all = new Map<string, Connection>();
-  readonly #due = new Set<Connection>();
+  #due = new Set<Connection>();
   /** The oldest comes first. */
   readonly #inTimeWait = new Set<Connection>();
   readonly #drainWaiters: (() => void)[] = [];
@@ -187,7 +188,9 @@ export class Connections implements Surroundings {
 
   /** Steps the connections that are due. If a program's listener throws, the rest stay due. */
   stepAll(): void {
-    for (const connection of [...this.#due]) {
+    const due = this.#due;
+    this.#due = youngCopy(due);
+    for (const connection of due) {
       if (!this.#due.delete(connection)) continue;
       try {
         this.guard(() => connection.step());

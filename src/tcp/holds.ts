@@ -3,22 +3,23 @@ import { MessageChannel, type MessagePort } from "node:worker_threads";
 import { NEUTRAL_CONTEXT } from "./context.ts";
 
 export class Holds {
-  readonly #holders = new Set<object>();
+  /** No Set, because each request changes it (src/base/young-copy.ts). */
+  readonly #isHolding = new WeakMap<object, boolean>();
+  #count = 0;
   #port: MessagePort | undefined;
   #isClosed = false;
 
   set(holder: object, isHolding: boolean): void {
-    if (this.#isClosed || this.#holders.has(holder) === isHolding) return;
-    if (isHolding) this.#holders.add(holder);
-    else this.#holders.delete(holder);
+    if (this.#isClosed || (this.#isHolding.get(holder) ?? false) === isHolding) return;
+    this.#isHolding.set(holder, isHolding);
+    this.#count += isHolding ? 1 : -1;
     this.#port ??= NEUTRAL_CONTEXT.run(() => new MessageChannel().port1);
-    if (this.#holders.size > 0) this.#port.ref();
+    if (this.#count > 0) this.#port.ref();
     else this.#port.unref();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#holders.clear();
     this.#port?.close();
   }
 }

@@ -14,6 +14,9 @@ import type { Flow } from "./segments.ts";
 
 export const TCP_MODULE_PATH = join(ROOT, "build", "wasm", "tcp.wasm");
 
+/** Longer chunks would soon use up Node's pool, and each new pool allocates in V8's old generation (src/base/young-copy.ts). */
+const POOLED_BYTES = 2048;
+
 export const WISH = { noDelay: 1, probe: 2, finish: 4, reset: 8, acknowledge: 16 } as const;
 export const STATUS = { established: 1, readable: 2, peerFinished: 4, dataQueued: 8, timeWait: 16, closed: 32, finQueued: 64 } as const;
 
@@ -99,7 +102,7 @@ export class Instance {
 
   #copyResult(length: number): Buffer {
     const address = this.#functions.address() >>> 0;
-    const copy = Buffer.allocUnsafe(length);
+    const copy = length < POOLED_BYTES ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
     copy.set(this.#bytes.subarray(address, address + length));
     return copy;
   }

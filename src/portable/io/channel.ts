@@ -19,6 +19,8 @@ export interface Arrival {
   readonly bytes: Uint8Array;
   /** Set for a datagram. */
   readonly sender?: UdpEnd;
+  /** Whether the reader may free the datagram's memory. */
+  readonly mayFree?: boolean;
 }
 
 /** As much as a socket of the Linux daemon holds. */

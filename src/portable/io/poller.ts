@@ -3,7 +3,8 @@
 import * as abi from "../../../wasm/shared/abi.ts";
 import { FRAME_LENGTH_MAX } from "../../../wasm/shared/limits.ts";
 import { threadsMs } from "../../base/clock.ts";
-import { giveBack, takeBuffer } from "../../base/large-buffers.ts";
+import { freeBuffer, giveBack, takeBuffer } from "../../base/large-buffers.ts";
+import { youngCopy } from "../../base/young-copy.ts";
 import type { Poller, PollerLayout, PollerStats } from "../../ports/native.ts";
 import { type Arrival, type Channel, EDQUOT, ENXIO, SENT } from "./channel.ts";
 import { Delayed, type DelayedFrames } from "./delayed.ts";
@@ -11,6 +12,8 @@ import { writeVnetHeader } from "./offloads.ts";
 
 const ALIGNMENT = 64;
 const ADDRESS_BYTES = 16;
+/** Node allocates a buffer for each datagram. Smaller ones aren't worth freeing. */
+const FREED_BYTES = 512;
 
 function onlyLinux(): never {
   throw new Error("a portable daemon has no such port");
@@ -24,7 +27,7 @@ export class ChannelPoller implements Poller {
   readonly #onArrival: () => void;
   readonly #ports = new Map<number, Channel>();
   /** The ports whose queues aren't empty, in the order of their turns. */
-  readonly #ready = new Set<number>();
+  #ready = new Set<number>();
   /** Until when ports aren't read. */
   readonly #resting = new Map<number, number>();
   readonly #delayed = new Delayed();
@@ -110,7 +113,9 @@ export class ChannelPoller implements Poller {
     const end = arena + Math.min(batchBytes, arenaBytes - headroomBytes - FRAME_LENGTH_MAX - abi.VNET_HEADER_LENGTH - tailroomBytes);
     let at = arena;
     let count = 0;
-    for (const port of [...this.#ready]) {
+    const ready = this.#ready;
+    this.#ready = youngCopy(ready);
+    for (const port of ready) {
       if (count === rxRingCount || at >= end) break;
       if (this.#resting.has(port)) continue;
       const channel = this.#ports.get(port)!;
@@ -127,6 +132,7 @@ export class ChannelPoller implements Poller {
         this.#view.setUint32(descriptor + abi.RX_FLAGS, 0, true);
         at = Math.ceil((offset + length + tailroomBytes) / ALIGNMENT) * ALIGNMENT;
         channel.shift();
+        if (arrival.mayFree && length >= FREED_BYTES) freeBuffer(arrival.bytes);
       }
       this.#ready.delete(port);
       if (channel.peek() !== undefined) this.#ready.add(port);

@@ -24,11 +24,11 @@ export class UdpChannel extends Channel {
 
   static async open(ports: UdpPorts, address: string, port: number): Promise<UdpChannel> {
     const channel = new UdpChannel(address);
-    channel.#port = await ports.open(address, port, (bytes, from) => channel.#receive(bytes, from));
+    channel.#port = await ports.open(address, port, (bytes, from, isSole = false) => channel.#receive(bytes, from, isSole));
     return channel;
   }
 
-  #receive(bytes: Buffer, from: SocketAddress): void {
+  #receive(bytes: Buffer, from: SocketAddress, isSole: boolean): void {
     let address = this.#senders.get(from.address);
     if (address === undefined) {
       if (this.#senders.size === SENDERS_KEPT) this.#senders.clear();
@@ -37,7 +37,7 @@ export class UdpChannel extends Channel {
       if (address === undefined) return;
       this.#senders.set(from.address, address);
     }
-    this.arrive({ bytes, sender: { address, port: from.port } });
+    this.arrive({ bytes, sender: { address, port: from.port }, mayFree: isSole });
   }
 
   send(bytes: Buffer, segment: number, destination: UdpEnd | null): number {

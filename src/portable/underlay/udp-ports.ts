@@ -10,7 +10,8 @@ import { bindUdp, closeUdp, unsentBytesOf } from "./sockets.ts";
 /** Node queues what the kernel doesn't take, without a limit. */
 const UNSENT_BYTES = 1 << 20;
 
-type Receiver = (bytes: Buffer, from: SocketAddress) => void;
+/** `isSole`: nobody else has got these bytes. */
+type Receiver = (bytes: Buffer, from: SocketAddress, isSole?: boolean) => void;
 
 export interface UdpPort {
   /** What can't be sent is lost. `sent` may be called once the bytes aren't needed any more. */
@@ -79,7 +80,7 @@ export class UdpPorts {
     const socket = await bindUdp(own, this.#hasFreePorts ? 0 : port);
     const hasIpv6 = isIpv6(own);
     socket.on("message", (bytes, from) => {
-      for (const receive of receivers) receive(bytes, from);
+      for (const receive of receivers) receive(bytes, from, receivers.size === 1);
     });
     return {
       send(bytes, address, to, sent) {

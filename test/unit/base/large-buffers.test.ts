@@ -1,6 +1,6 @@
 // No two owners ever have the same memory.
 import { expect, it } from "vitest";
-import { giveBack, takeBuffer } from "../../../src/base/large-buffers.ts";
+import { freeBuffer, giveBack, takeBuffer } from "../../../src/base/large-buffers.ts";
 
 it("lends a buffer again once any part of it is given back, and only once", () => {
   const first = takeBuffer(60_000);
@@ -21,4 +21,12 @@ it("doesn't take over other memory", () => {
 
 it.each([0, 100, 1e6])("has %i bytes if asked for them", (length) => {
   expect(takeBuffer(length)).toHaveLength(length);
+});
+
+it("frees a buffer, unless the view has only a part of it", () => {
+  const whole = Buffer.allocUnsafeSlow(1400);
+  freeBuffer(whole.subarray(4));
+  expect(whole).toHaveLength(1400);
+  freeBuffer(whole);
+  expect(whole).toHaveLength(0);
 });
