@@ -366,11 +366,12 @@ impl Connection {
         }
         segment.payload = &segment.payload[..segment.payload.len().min(room as usize)];
         // Otherwise the answer to the first segment after a gap, or to a needless probe, would be no duplicate.
-        if (segment.seq_number > self.received_end || end <= self.received_end)
-            && self.segments_since_ack > 0
-            && !self.has_received_fin
-        {
+        if segment.seq_number != self.received_end && self.segments_since_ack > 0 && !self.has_received_fin {
             self.poll_egress(io, now);
+        }
+        // The engine may have merged a needless probe with new data. Without an answer, the peer takes it for a repair.
+        if segment.seq_number < self.last_ack_sent && end > self.last_ack_sent {
+            self.acknowledge(io, now);
         }
         self.received_end = self.received_end.max(segment.seq_number + segment.payload.len());
         self.segments_since_ack += segment.payload.len().div_ceil(self.mss()) as u32;

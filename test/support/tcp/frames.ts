@@ -1,5 +1,6 @@
 // Reads the frames of a stack, and composes what a router or a firewall would answer.
-import { composeFrame, fillChecksum, ICMP, packetOf, replyHeader, TCP } from "../../../src/net/packets.ts";
+import { complement, sum } from "../../../src/net/internet-checksum.ts";
+import { addressAt, composeFrame, fillChecksum, ICMP, packetOf, replyHeader, TCP, UDP } from "../../../src/net/packets.ts";
 
 export { packetOf };
 
@@ -25,3 +26,13 @@ export function icmpError(frame: Buffer, type: number, code: number, word = 0): 
 
 export const tooBig = (frame: Buffer, mtuBytes: number): Buffer =>
   packetOf(frame)!.family === 4 ? icmpError(frame, 3, 4, mtuBytes) : icmpError(frame, 2, 0, mtuBytes);
+
+/** Corrects the checksums of a frame that a test has changed. */
+export function repairChecksums(frame: Buffer): void {
+  if (frame.length >= 34 && frame[14] === 0x45) frame.fill(0, 24, 26).writeUInt16BE(complement(sum(frame, 14, 20)), 24);
+  const packet = packetOf(frame);
+  if (packet === undefined || packet.payload.length < (packet.protocol === TCP ? 20 : 8)) return;
+  const { protocol, payload } = packet;
+  payload.writeUInt16BE(0, { [TCP]: 16, [UDP]: 6 }[protocol] ?? 2);
+  fillChecksum({ source: addressAt(packet, "source"), destination: addressAt(packet, "destination"), protocol }, payload);
+}

@@ -1,13 +1,11 @@
 // Two stacks on a bad wire, their use of memory and timers, and what hostile frames can do to them.
 import { once } from "node:events";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { complement, sum } from "../../../src/net/internet-checksum.ts";
-import { addressAt, fillChecksum, TCP, UDP } from "../../../src/net/packets.ts";
 import { Instance } from "../../../src/tcp/module.ts";
 import type { TcpSocket } from "../../../src/tcp/types.ts";
 import { stoppedTimers } from "../../support/fakes/stopped-timers.ts";
 import { random } from "../../support/random.ts";
-import { packetOf, segmentOf } from "../../support/tcp/frames.ts";
+import { repairChecksums, segmentOf } from "../../support/tcp/frames.ts";
 import {
   connected,
   errorOf,
@@ -30,15 +28,6 @@ async function expectExchange({ client, server }: { client: TcpSocket; server: T
   const down = seededBytes(2, length);
   const received = await Promise.all([readAll(server.end(down)), readAll(client.end(up))]);
   expect([received[0].equals(up), received[1].equals(down)]).toEqual([true, true]);
-}
-
-function repairChecksums(frame: Buffer): void {
-  if (frame.length >= 34 && frame[14] === 0x45) frame.fill(0, 24, 26).writeUInt16BE(complement(sum(frame, 14, 20)), 24);
-  const packet = packetOf(frame);
-  if (packet === undefined || packet.payload.length < (packet.protocol === TCP ? 20 : 8)) return;
-  const { protocol, payload } = packet;
-  payload.writeUInt16BE(0, { [TCP]: 16, [UDP]: 6 }[protocol] ?? 2);
-  fillChecksum({ source: addressAt(packet, "source"), destination: addressAt(packet, "destination"), protocol }, payload);
 }
 
 describe.each(FAMILIES)("IPv%i", (family) => {

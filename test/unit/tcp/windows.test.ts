@@ -2,8 +2,9 @@
 import { once } from "node:events";
 import { describe, expect, it } from "vitest";
 import type { TcpSocket } from "../../../src/tcp/types.ts";
+import { repairChecksums, segmentOf } from "../../support/tcp/frames.ts";
 import { type PathShape, SimulatedPath } from "../../support/tcp/simulated-path.ts";
-import { connected, readAll, seededBytes, turns } from "../../support/tcp/wire.ts";
+import { connected, pair, readAll, seededBytes, turns } from "../../support/tcp/wire.ts";
 
 const MSS_BYTES = 1460;
 const INITIAL_WINDOW_BYTES = 10 * MSS_BYTES;
@@ -67,6 +68,27 @@ describe("the congestion window", () => {
     expect(path.sentBytes).toBe(3 * MSS_BYTES);
     await send(1);
     expect(await burstBytes(path, client)).toBe(segments * MSS_BYTES);
+  });
+
+  it("gets a duplicate acknowledgement for a needless probe that was merged with new data", async () => {
+    const wire = pair();
+    const { client, server } = await connected(wire);
+    const sent: Buffer[] = [];
+    const answers: Buffer[] = [];
+    wire.toFar = (frame) => void sent.push(frame);
+    wire.toNear = (frame) => void answers.push(frame);
+    client.write("first");
+    await turns();
+    const first = sent[0]!;
+    const merged = Buffer.concat([first, Buffer.from("second")]);
+    merged.writeUInt16BE(merged.length - 14, 16);
+    repairChecksums(merged);
+    wire.far.receive(first);
+    wire.far.receive(merged);
+    await turns();
+    const start = segmentOf(first)!.readUInt32BE(4);
+    expect(answers.map((frame) => (segmentOf(frame)!.readUInt32BE(8) - start) >>> 0)).toEqual([5, 5, 11]);
+    expect(String(server.read())).toBe("firstsecond");
   });
 
   it("follows CUBIC's curve after a loss", async () => {
