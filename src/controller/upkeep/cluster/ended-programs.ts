@@ -55,6 +55,9 @@ export class EndedPrograms {
   }
 
   #giveUp(node: NodeId): void {
+    // A path can return without a change of the host's state.
+    this.followHosts();
+    if (!this.#away.has(node)) return;
     const { cluster, state } = this.#context;
     const rows = [...state.networks.keys()].flatMap((id) => cluster?.endpointsOf(id) ?? []);
     for (const row of rows) if (row.node === node) this.removed(row);

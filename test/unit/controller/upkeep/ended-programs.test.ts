@@ -38,6 +38,7 @@ function scene() {
   const programs = new EndedPrograms(context as never, { after }, () => {});
   return {
     abortConnections,
+    distances,
     setDistance(ms: number): void {
       distances.set("runner", ms);
       programs.followHosts();
@@ -62,6 +63,14 @@ it("keeps them if the host returns in time", async () => {
   const { abortConnections, setDistance, passTime } = scene();
   setDistance(Number.POSITIVE_INFINITY);
   setDistance(1);
+  await passTime();
+  expect(abortConnections).not.toHaveBeenCalled();
+});
+
+it("keeps them if a path to the host has returned without an event", async () => {
+  const { abortConnections, distances, setDistance, passTime } = scene();
+  setDistance(Number.POSITIVE_INFINITY);
+  distances.set("runner", 1);
   await passTime();
   expect(abortConnections).not.toHaveBeenCalled();
 });
