@@ -9,7 +9,7 @@ use smoltcp::time::{Duration, Instant};
 const INITIAL_BYTES: usize = 256 << 10;
 /// The limit on short paths. A larger window would only wait in the host's own queues, and delay other connections.
 const SHORT_PATH_BYTES: usize = 1 << 20;
-/// Longer paths get the window for 400 Mbit/s.
+/// Longer paths get the window for up to 400 Mbit/s.
 const BYTES_PER_MS: u64 = 50_000;
 /// On a short path, the pauses of the two event loops matter more than the round trip.
 const SHORTEST_PERIOD: Duration = Duration::from_millis(10 * CLOCK_RATE as u64);
@@ -54,6 +54,8 @@ impl Demand {
 
     fn limited(&self, bytes: usize) -> usize {
         let for_path = self.least_rtt.unwrap_or(UNMEASURED_RTT).total_millis() * BYTES_PER_MS / CLOCK_RATE as u64;
-        bytes.clamp(INITIAL_BYTES, for_path.clamp(SHORT_PATH_BYTES as u64, LARGEST_BYTES as u64) as usize)
+        // Buffers are powers of two. Rounding up would let slow start overflow the path's queue.
+        let most = 1 << for_path.clamp(SHORT_PATH_BYTES as u64, LARGEST_BYTES as u64).ilog2();
+        bytes.clamp(INITIAL_BYTES, most)
     }
 }
