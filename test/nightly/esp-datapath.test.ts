@@ -74,7 +74,8 @@ describe("an encrypted overlay", () => {
       { ...sender, text },
       { ...sender, text: text.subarray(3) },
     ]);
-    await expect(a.tell(OUTER.ipv4[1], new Uint8Array(201))).rejects.toThrow("length of a note 201 is not a whole number from 1 to 200");
+    const tooLong = a.tell(OUTER.ipv4[1], new Uint8Array(16385));
+    await expect(tooLong).rejects.toThrow("length of a note 16385 is not a whole number from 1 to 16384");
   });
 
   it.each(["native", "wasm"] as const)(
