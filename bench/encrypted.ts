@@ -15,6 +15,8 @@ export const WEFT = "Weft";
 export const KERNEL = "kernel VXLAN";
 const PLAIN_NIC = "plain NIC";
 export const LINKS = ["veth", PLAIN_NIC];
+const FALLBACK = "TCP fallback";
+export const OVER_TCP = `veth: ${FALLBACK}`;
 
 type CreatePath = (prefix: string, net: string) => Promise<Subject>;
 
@@ -22,12 +24,12 @@ const PATHS: Record<string, CreatePath> = {
   [WEFT]: async (prefix, net) => (await defaultCluster(prefix, net))("bench"),
   ...Object.fromEntries(TUNNEL_NAMES.map((name): [string, CreatePath] => [name, (prefix, net) => tunnelPair(name, prefix, net)])),
   [KERNEL]: (prefix, net) => kernelOverlay(prefix, net, true),
-  "TCP fallback": tcpFallbackPair,
+  [FALLBACK]: tcpFallbackPair,
 };
 
 // A plain NIC would make the kernel segment the fallback's TCP, which every real NIC does itself.
 export const subjects = LINKS.flatMap((link) => Object.keys(PATHS).map((path) => `${link}: ${path}`)).filter(
-  (subject) => subject !== `${PLAIN_NIC}: TCP fallback`,
+  (subject) => subject !== `${PLAIN_NIC}: ${FALLBACK}`,
 );
 export const isShuffled = true;
 

@@ -26,8 +26,9 @@ const UNKNOWN = CHOSEN.filter((name) => !(name in ALL_LINKS));
 export const unable =
   UNKNOWN.length === 0 ? null : `is left out: WEFT_BENCH_LINKS has ${UNKNOWN.join(", ")}: use ${Object.keys(ALL_LINKS).join(", ")}`;
 export const LINKS = unable === null ? CHOSEN : [];
+export const LOSSLESS = LINKS.filter((name) => ALL_LINKS[name]!.loss === undefined);
 export const BARE = "no tunnel";
-const OVER_TCP = "over TCP";
+export const OVER_TCP = "over TCP";
 export const TUNNELS = ["encrypted", OVER_TCP, "plain", "wireguard-go", ...OTHERS];
 export const PROGRAMS = "programs";
 export const NETSTACK = "programs, with netstack";

@@ -11,7 +11,7 @@ import { twoHosts } from "./topology.ts";
 
 export const EMBEDDED = "embedded host";
 export const NETSTACK = "wireguard-go netstack";
-const OVER_TCP = "embedded host, over TCP";
+export const OVER_TCP = "embedded host, over TCP";
 const ONE_PROCESS = "embedded hosts in one process";
 export const subjects = [EMBEDDED, OVER_TCP, ONE_PROCESS, ...OTHERS, ...(hasGo() ? [NETSTACK] : [])];
 export const isShuffled = true;

@@ -9,7 +9,7 @@ import * as links from "./links.ts";
 import { GVPROXY, WEFT as MACHINES } from "./machines.ts";
 import { MESH, STRAIGHT } from "./mesh.ts";
 import { CLOSED, OPEN } from "./policies.ts";
-import { EMBEDDED, NETSTACK } from "./programs.ts";
+import { EMBEDDED, NETSTACK, OVER_TCP } from "./programs.ts";
 import { HALF, RELAYED } from "./relayed.ts";
 import { PASTA, WEFT } from "./rootless.ts";
 import * as simulatedHosts from "./simulated-hosts.ts";
@@ -275,6 +275,16 @@ export const TARGETS: Target[] = [
   },
   { figure: "TCP between programs / netstack", question: "programs", metric: "mbps", subject: EMBEDDED, against: NETSTACK, atLeast: 1.5 },
   { figure: "a program's first connection, ms", question: "programs", metric: "firstMs", subject: EMBEDDED, atMost: 400 },
+  { figure: "the same over TCP, ms", question: "programs", metric: "firstMs", subject: OVER_TCP, atMost: 1500 },
+  { figure: "round trip over TCP, us", question: "encrypted", metric: "p50Us", subject: encrypted.OVER_TCP, atMost: 200 },
+  ...links.LOSSLESS.map((link) => ({
+    figure: `${link}: over TCP / over UDP`,
+    question: "links",
+    metric: "mbps",
+    subject: `${link}: ${links.OVER_TCP}`,
+    against: `${link}: encrypted`,
+    atLeast: 0.8,
+  })),
   { figure: "1,000 idle connections of a program, MB", question: "programs", metric: "idleMb", subject: EMBEDDED, atMost: 15 },
   ...[BROADCASTS, SCANS].map((subject) => {
     return { figure: `TCP while ${subject} / quiet`, question: "flood", metric: "gbps", subject, against: QUIET, atLeast: 0.5 };
