@@ -117,6 +117,19 @@ describe("a pair with a relay", () => {
 });
 
 describe("a laptop and a server", () => {
+  it.each(["server", "laptop"])("have announced their path after the first handshake, if the %s has joined first", async (first) => {
+    const cluster = new Cluster(6);
+    const early = first === "laptop" ? await cluster.laptop(KEEPS) : undefined;
+    const server = await cluster.server();
+    const laptop = early ?? (await cluster.laptop(KEEPS));
+    await cluster.meet();
+    const announced: string[] = [];
+    server.host.keys!.onPath(() => announced.push(cluster.pathOf(server, laptop).kind));
+    await cluster.pass(10, [server, laptop]);
+    expect(cluster.pathOf(server, laptop).kind).toBe("direct");
+    expect(announced.at(-1)).toBe("direct");
+  });
+
   it("go on at once when the laptop wakes up, though the server has looked for other paths meanwhile", async () => {
     const cluster = new Cluster(6);
     const [server, relay] = [await cluster.server(), await cluster.server()];

@@ -213,7 +213,10 @@ export class HandshakePeer implements Peer {
   /** Declares the session's keys, and sends ESP to `remote` from now on. */
   async #declare(remote: SocketAddress = this.#route.remote): Promise<void> {
     if (this.isStale) return;
+    const wasNowhere = isNowhere(this.#route.remote);
     this.#route.moveTo(remote);
+    // Without a search, a peer has a path as soon as its place is known. That may be after it has confirmed the keys.
+    if (wasNowhere !== isNowhere(remote)) this.#host.directory.changed();
     await this.#whileStale(() => this.#apply(this.#associations()));
   }
 

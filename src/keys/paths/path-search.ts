@@ -50,7 +50,8 @@ export class PathSearch {
   /** The place of the last relay that was chosen. */
   #relayPlace: SocketAddress | null = null;
   readonly #scores = new Map<string, string>();
-  #shown = "";
+  /** The kind of path that was reported last. Null: others may have read another kind since. */
+  #shown: string | null = "";
   #own = "";
   /** The peer's public places that the search knows. */
   #places = "";
@@ -233,6 +234,7 @@ export class PathSearch {
     for (const place of [this.#home, this.#followed]) if (!isNowhere(place)) paths.heardOf(place);
     this.#paths = paths;
     this.#places = "";
+    this.#shown = null;
     return paths;
   }
 

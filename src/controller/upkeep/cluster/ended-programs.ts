@@ -55,7 +55,7 @@ export class EndedPrograms {
   }
 
   #giveUp(node: NodeId): void {
-    // A path can return without a change of the host's state.
+    // A reset can't be undone, so it doesn't rely on events alone.
     this.followHosts();
     if (!this.#away.has(node)) return;
     const { cluster, state } = this.#context;
