@@ -1,9 +1,10 @@
 // Hosts that can't call each other, on an encrypted network: who tells the key service what, and what its paths mean for names, services
 // and users.
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { relayNames } from "../../../src/api/trace.ts";
 import { pathNotes, pathWarnings, throughProxy } from "../../../src/cluster/host-path.ts";
 import { absenceWarnings } from "../../../src/cluster/member/absence.ts";
+import { TrackedRows } from "../../../src/controller/state/tracked-rows.ts";
 import { diagnostic } from "../../../src/diagnostics/diagnostic.ts";
 import { expectRemedy, sentences } from "../../support/diagnostics.ts";
 import { countingBytes } from "../../support/fakes/controller.ts";
@@ -157,6 +158,19 @@ it("name the disk, and not a firewall, if a host that can't write has no keys", 
   office!.keys.take("240.0.0.2", { kind: "none", reason: "it doesn't answer", shut: "there" });
   await cluster.compare();
   expect(sentences(office!.host.cluster!.status().warnings)).toEqual([expect.stringMatching(/reach host2 \(it can't write to its disk\)/)]);
+});
+
+it("announce that a host without a path is away as soon as the two need keys", async () => {
+  const distance = () => office!.host.cluster!.distances(true).get(b!.host.nodeId);
+  office!.keys.take("240.0.0.2", { kind: "none", reason: "it hasn't contacted this host yet", shut: "there" });
+  await cluster.settle();
+  expect(distance()).toBeLessThan(Number.POSITIVE_INFINITY);
+  using announce = vi.spyOn(TrackedRows.prototype, "distancesChanged");
+  await cluster.finish(b!.controller.sandboxes.create({ name: "job", networks: [{ network: "shop" }] }));
+  await cluster.settle();
+  expect(distance()).toBe(Number.POSITIVE_INFINITY);
+  const selves = announce.mock.contexts.map((rows) => (rows as TrackedRows).self?.id);
+  expect(selves).toContain(office!.host.nodeId);
 });
 
 it("names the proxy of a host without a path, and no UDP port", () => {

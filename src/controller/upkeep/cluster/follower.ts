@@ -36,6 +36,14 @@ import { followPolicies, followRecords } from "./records.ts";
 /** How long a new sandbox waits for the other hosts on its networks. */
 const MEET_MS = 3000;
 
+/** Returns an entry for each host that plain traffic doesn't reach, and one for each that encrypted traffic doesn't. */
+function awayHosts({ cluster }: Context): Set<string> {
+  const away = new Set<string>();
+  for (const encrypted of [false, true])
+    for (const [id, ms] of cluster?.distances(encrypted) ?? []) if (ms === Number.POSITIVE_INFINITY) away.add(`${id} ${encrypted}`);
+  return away;
+}
+
 export class ClusterFollower {
   readonly encryption: LateEncryption;
   readonly #context: Context;
@@ -51,6 +59,8 @@ export class ClusterFollower {
   /** Whether a manager answered during the last step. What the key service knows about other hosts depends on that. */
   #wasConnected = false;
   #wasClone: boolean;
+  /** The hosts that were away at the last announcement of distances. */
+  #away: ReadonlySet<string> = new Set();
   #isWaiting = false;
   #isOver = false;
 
@@ -60,7 +70,7 @@ export class ClusterFollower {
     this.encryption = new LateEncryption(context);
     this.#drain = new HostDrain(context);
     this.#paths = new HostPaths(context);
-    this.#keys = new PairKeys(context);
+    this.#keys = new PairKeys(context, () => this.#partnersChanged());
     this.#programs = new EndedPrograms(context, systemTimers, () => this.#soon());
     otherHostsOf(context).meet = (networks) => this.#meet(networks);
     otherHostsOf(context).peersChanged = () => {
@@ -84,9 +94,19 @@ export class ClusterFollower {
 
   /** A host is down or up again. Members on hosts that are down get no new connections. */
   livenessChanged(): void {
+    this.#distancesChanged();
+    this.#soon();
+  }
+
+  /** Partners and locations also decide which hosts are away. They change with each join, which mustn't recompute all services. */
+  #checkDistances(): void {
+    if (awayHosts(this.#context).symmetricDifference(this.#away).size > 0) this.#distancesChanged();
+  }
+
+  #distancesChanged(): void {
+    this.#away = awayHosts(this.#context);
     this.#context.rows?.distancesChanged();
     if (!this.#isOver) this.#programs.followHosts();
-    this.#soon();
   }
 
   pathMtusChanged(): void {
@@ -139,6 +159,12 @@ export class ClusterFollower {
     this.#context.cluster?.pathsChanged();
     this.#due.paths = true;
     this.livenessChanged();
+  }
+
+  /** Only the paths to partners count. */
+  #partnersChanged(): void {
+    this.#context.cluster?.pathsChanged();
+    this.#checkDistances();
   }
 
   #soon(): void {
@@ -204,6 +230,7 @@ export class ClusterFollower {
     const hasConnectionChanged = cluster.isConnected !== this.#wasConnected;
     this.#wasConnected = cluster.isConnected;
     try {
+      if (due.moved.size > 0) this.#checkDistances();
       if (this.#wasClone !== (cluster.self?.isClone === true)) await this.#followCloning(!this.#wasClone);
       if (due.all || due.hosts) await this.#followHosts(cluster);
       else if (hasConnectionChanged) await followAbilities(this.#context, cluster);

@@ -69,6 +69,7 @@ const GREETINGS_MS = [20, 30, 50, 100, 100, 200, 50, 50, 100, 300, 500, 500, 500
 
 export class PairKeys {
   readonly #context: Context;
+  readonly #partnersChanged: () => void;
   /** Since when keys aren't needed, by address. */
   readonly #unneededMs = new Map<string, number>();
   readonly #greetings = new Set<Promise<void>>();
@@ -76,8 +77,9 @@ export class PairKeys {
   readonly #departed = new Map<string, string>();
   #isOver = false;
 
-  constructor(context: Context) {
+  constructor(context: Context, partnersChanged: () => void) {
     this.#context = context;
+    this.#partnersChanged = partnersChanged;
   }
 
   /** Gives each pair that needs keys its keys, and removes those of other pairs. Returns the addresses whose keys are new or gone. */
@@ -99,7 +101,7 @@ export class PairKeys {
       cluster,
       [...hosts].filter(([address, { id }]) => needed.has(id) && !keys.hasPeer(address)),
     );
-    if (hasChanged) cluster.pathsChanged();
+    if (hasChanged) this.#partnersChanged();
     return [...gone, ...added];
   }
 
