@@ -3,13 +3,16 @@
 //! smoltcp gives a socket two buffers of a fixed size for life. Relying on untouched pages doesn't make large ones
 //! cheap: a ring visits all of its pages over time, and transparent huge pages commit them at once. So this file
 //! replaces the buffers, through the accessor that ../smoltcp.patch adds. That works because a socket keeps no
-//! position within them, and only derives its window's scale from the first receive buffer.
+//! position within them.
 //!
 //! A stalled connection keeps its buffer. So each gets only what it can use (demand.rs), and only a part of what is
 //! left of the budget. The buffers of further connections then shrink gradually.
+//!
+//! Filling a whole buffer with zeros takes longer than handling a batch of segments. So released buffers are reused, and
+//! only their used part is wiped. No buffer holds the bytes of an earlier connection.
 
 use smoltcp::socket::tcp::{Socket, SocketBuffer};
-use std::cell::Cell;
+use std::cell::RefCell;
 
 pub type Ring = SocketBuffer<'static>;
 
@@ -28,37 +31,67 @@ pub enum Direction {
     Send,
 }
 
-thread_local! {
-    static LENT_BYTES: [Cell<usize>; 2] = const { [Cell::new(0), Cell::new(0)] };
+/// The buffers of one direction. Their sizes are powers of two.
+#[derive(Default)]
+struct Pool {
+    lent_bytes: usize,
+    spare_bytes: usize,
+    /// By the logarithm of their size.
+    spares: [Vec<Ring>; LARGEST_BYTES.ilog2() as usize + 1],
 }
 
-/// Returns a buffer that isn't filled with zeros, which would take longer than handling a batch of segments.
-#[expect(clippy::uninit_vec)]
-fn allocate(bytes: usize) -> Ring {
-    let mut storage = Vec::with_capacity(bytes);
-    // SAFETY: The capacity is that large. A ring only returns bytes that were written to it, and WebAssembly's memory
-    // has no undefined values.
-    unsafe { storage.set_len(bytes) };
-    Ring::new(storage)
+impl Pool {
+    fn lend(&mut self, bytes: usize) -> Ring {
+        self.lent_bytes += bytes;
+        if let Some(spare) = self.spares[bytes.ilog2() as usize].pop() {
+            self.spare_bytes -= bytes;
+            return spare;
+        }
+        if self.lent_bytes + self.spare_bytes > BUDGET_BYTES {
+            self.spares = Default::default();
+            self.spare_bytes = 0;
+        }
+        Ring::new(vec![0; bytes])
+    }
+
+    fn take_back(&mut self, mut ring: Ring) {
+        let bytes = ring.capacity();
+        let Some(logarithm) = bytes.checked_ilog2() else { return };
+        ring.wipe(0);
+        self.lent_bytes -= bytes;
+        self.spare_bytes += bytes;
+        self.spares[logarithm as usize].push(ring);
+    }
+}
+
+thread_local! {
+    static POOLS: RefCell<[Pool; 2]> = RefCell::default();
+}
+
+fn with_pool<T>(direction: Direction, work: impl FnOnce(&mut Pool) -> T) -> T {
+    POOLS.with_borrow_mut(|pools| work(&mut pools[direction as usize]))
+}
+
+fn no_buffer() -> Ring {
+    Ring::new(Vec::new())
 }
 
 /// Returns a socket without buffers, whose window's scale suffices for the largest one.
 pub fn new_socket(open: impl FnOnce(&mut Socket<'static>)) -> Socket<'static> {
-    // smoltcp chooses a scale that reaches almost twice the size of this buffer.
-    let mut socket = Socket::new(allocate(LARGEST_BYTES / 2), allocate(0));
+    let mut socket = Socket::new(no_buffer(), no_buffer());
     open(&mut socket);
-    *ring(&mut socket, Direction::Receive) = allocate(0);
+    socket.set_window_scale((LARGEST_BYTES.ilog2() - u16::BITS) as u8);
     socket
 }
 
 /// Enlarges the socket's buffer, as far as the budget allows. A receive buffer mustn't have data beyond a gap.
 pub fn grow(socket: &mut Socket<'static>, direction: Direction, wanted_bytes: usize) {
-    let left = BUDGET_BYTES.saturating_sub(LENT_BYTES.with(|lent| lent[direction as usize].get()));
+    let left = BUDGET_BYTES.saturating_sub(with_pool(direction, |pool| pool.lent_bytes));
     let share = 1 << (left / SHARES).max(ASSURED_BYTES).ilog2();
     let bytes = wanted_bytes.next_power_of_two().min(share);
     let old = ring(socket, direction);
     if bytes > old.capacity() {
-        let mut larger = allocate(bytes);
+        let mut larger = with_pool(direction, |pool| pool.lend(bytes));
         let _ = old.read_allocated(0, larger.enqueue_many(old.len()));
         replace(socket, direction, larger);
     }
@@ -66,13 +99,12 @@ pub fn grow(socket: &mut Socket<'static>, direction: Direction, wanted_bytes: us
 
 /// Takes the socket's buffer away, with whatever it contains.
 pub fn release(socket: &mut Socket<'static>, direction: Direction) {
-    replace(socket, direction, allocate(0));
+    replace(socket, direction, no_buffer());
 }
 
 fn replace(socket: &mut Socket<'static>, direction: Direction, new: Ring) {
-    let new_bytes = new.capacity();
     let old = std::mem::replace(ring(socket, direction), new);
-    LENT_BYTES.with(|lent| lent[direction as usize].update(|bytes| bytes + new_bytes - old.capacity()));
+    with_pool(direction, |pool| pool.take_back(old));
 }
 
 fn ring<'a>(socket: &'a mut Socket<'static>, direction: Direction) -> &'a mut Ring {

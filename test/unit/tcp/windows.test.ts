@@ -1,6 +1,6 @@
 // How the stack sizes its congestion window and its buffers. Time is virtual, so the limits hold on any machine.
 import { once } from "node:events";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { TcpSocket } from "../../../src/tcp/types.ts";
 import { repairChecksums, segmentOf } from "../../support/tcp/frames.ts";
 import { type PathShape, SimulatedPath } from "../../support/tcp/simulated-path.ts";
@@ -142,6 +142,20 @@ describe("the buffers", () => {
     await path.pass(500);
     // A window of 32 KiB would need 120 round trips.
     expect(await path.transferMs(await path.connect(), 4e6)).toBeLessThan(15 * 10);
+  });
+
+  it("keep nothing that has been read", async () => {
+    using instances = vi.spyOn(WebAssembly, "Instance");
+    const wire = pair({ hasTso: false });
+    const { client, server } = await connected(wire);
+    client.end(Buffer.alloc(1e5, "secret"));
+    await readAll(server);
+    await turns();
+    const receiver: WebAssembly.Instance = instances.mock.results[1]!.value;
+    const memory = Buffer.from((receiver.exports.memory as WebAssembly.Memory).buffer);
+    // The module's input has the last segment, and a copy of it.
+    expect(memory.includes(Buffer.alloc(2 * MSS_BYTES, "secret"))).toBe(false);
+    expect(memory.includes("secret")).toBe(true);
   });
 
   it("let 150 transfers share a link with a short queue", async () => {
