@@ -5,7 +5,7 @@
 //   2. Docker's name for a network, shop/web, or Kubernetes' NAMESPACE/POD
 //   3. shop, for its default or only network; web, for the only Compose service of that name. Not for a removal: if that is repeated,
 //      the name would pass from the removed object to one of these
-//   4. the start of an id, which needs six digits for a change
+//   4. the start of an id, which needs six digits for a change. Not if something else has that name, as on another host
 //
 // "name:web" only matches a name in step 1 (base/references.ts).
 //
@@ -112,6 +112,8 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
     throw notFound(`${what} ${reference} not found; if you mean ${fullNames.toSorted().join(" or ")}, give that full name`);
   if (found.length === 1) return found[0]!;
   if (found.length > 1) throw ambiguous(`${what} ${reference}`, fullNames);
+  const other = elsewhere(reference);
+  if (other !== null) throw notFound(`${what} ${reference} not found: ${other}`);
   const mayBeId = !isOnlyName && /^[0-9a-f]{1,63}$/.test(reference);
   const byId = mayBeId ? [...objects.values()].filter(({ id }) => id.startsWith(reference)) : [];
   if (!isShortId(reference, use)) {
@@ -119,8 +121,6 @@ export function resolve<T extends { readonly id: Id; readonly name: string }>(
     if (byId.length > 1)
       throw invalidArgument(`${what} ${reference} is ambiguous (${byId.length} matches found based on ID prefix); use more digits`);
   }
-  const other = elsewhere(reference);
-  if (other !== null) throw notFound(`${what} ${reference} not found: ${other}`);
   if (byId.length > 0) throw shortIdError(what, reference);
   const names = [...objects.values()].flatMap((one) => (isOnlyName ? [one.name] : [shown(one), one.name]));
   const similar = nearest(reference, names, Math.floor(reference.length / 3));

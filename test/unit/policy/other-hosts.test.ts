@@ -54,3 +54,9 @@ it("names the host of a container that isn't here", async () => {
     expect(() => a.controller.sandboxes.inspect(name)).toThrow(/: it is on host \S+, so run/);
   expect(() => a.controller.sandboxes.inspect("blog/mail")).toThrow("list all sandboxes");
 });
+
+it("prefers the name of a container on another host to the beginning of an id", async () => {
+  const name = a.controller.sandboxes.inspect("shop/web").sandbox.id.slice(0, 2);
+  await start(b, `shop/${name}`);
+  expect(() => a.controller.sandboxes.inspect(name)).toThrow(/: it is on host \S+, so run/);
+});
