@@ -8,6 +8,7 @@
 // would move to the TCP fallback while their datagrams go to the sink.
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { ESP_UDP_PORT } from "../wasm/shared/protocol.ts";
 import { checkoutOf, OTHERS } from "./builds.ts";
 import { ask, SENDER } from "./child.ts";
 import { machineSeconds, threadSeconds } from "./cpu.ts";
@@ -39,7 +40,6 @@ const DATAGRAMS = 440_000;
 const RECORDED = DATAGRAMS + 440;
 const ZEROS_BYTES = 1 << 20;
 
-const ESP_PORT = 4500;
 const SINK_PORT = 4501;
 const REPLAY_PORT = 4502;
 const SANDBOX_PORT = 7802;
@@ -48,8 +48,8 @@ const SANDBOX_PORT = 7802;
 const DIVERT = `table ip divert {
   chain arriving {
     type filter hook prerouting priority raw
-    udp dport ${ESP_PORT} notrack udp dport set ${SINK_PORT}
-    udp dport ${REPLAY_PORT} notrack udp sport set ${ESP_PORT} udp dport set ${ESP_PORT}
+    udp dport ${ESP_UDP_PORT} notrack udp dport set ${SINK_PORT}
+    udp dport ${REPLAY_PORT} notrack udp sport set ${ESP_UDP_PORT} udp dport set ${ESP_UDP_PORT}
   }
 }`;
 

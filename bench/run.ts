@@ -161,6 +161,9 @@ function options() {
   if (!Number.isInteger(rounds) || rounds < 1)
     throw new StepError(`invalid --rounds ${values.rounds}: give a whole number from 1\n${USAGE}`);
   if (!(seconds > 0)) throw new StepError(`invalid --seconds ${values.seconds}: give a number above 0\n${USAGE}`);
+  const offered: string[] = only.flatMap((name) => QUESTIONS[name as keyof typeof QUESTIONS].subjects);
+  const unmatched = values.subjects.find((text) => text !== "" && !offered.some((subject) => subject.includes(text)));
+  if (unmatched !== undefined) throw new StepError(`no subject contains "${unmatched}": use a part of one of these: ${offered.join("; ")}`);
   return { only, subjects: values.subjects, rounds, areRoundsGiven: values.rounds !== undefined, seconds, kernel: values.kernel };
 }
 

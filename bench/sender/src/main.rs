@@ -29,6 +29,7 @@ mod tap;
 mod until;
 
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroUsize;
 use std::process::ExitCode;
 
 const USAGE: &str = "usage: weft-sender ROLE ...
@@ -75,12 +76,12 @@ fn run(arguments: &[String]) -> Result<String, String> {
             let count = argument(arguments, 2, "COUNT")?;
             let entrance = pump::End {
                 address: argument(arguments, 3, "TO")?,
-                bytes: argument(arguments, 4, "BYTES")?,
+                bytes: argument::<NonZeroUsize>(arguments, 4, "BYTES")?.get(),
             };
             let netns: String = argument(arguments, 5, "NETNS")?;
             let exit = pump::End {
                 address: argument(arguments, 6, "AT")?,
-                bytes: argument(arguments, 7, "BYTES")?,
+                bytes: argument::<NonZeroUsize>(arguments, 7, "BYTES")?.get(),
             };
             let recording = arguments.get(8).map(String::as_str);
             pump::run(&path, count, &entrance, &netns, &exit, recording)
